@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import pickle
 import shutil
 import time
 from pathlib import Path
 
 import pytest
 
-from swarm.exec.runtime.calls.named_paths import paths_in
 from swarm.exec.runtime.calls.outside_writes import written_at
 from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, install
 from swarm.trees.changes import Snapshot, version_at
@@ -82,9 +80,8 @@ def test_a_new_snapshot_drops_old_files_and_spares_those_of_another_project(tmp_
 @pytest.mark.parametrize(
     ("named", "written"), [("old", "old"), ("", "old"), ("", "new"), ("part-", "part-7")]
 )
-def test_writes_to_the_paths_that_a_function_holds_are_seen(tmp_path, named, written):
+def test_writes_to_the_paths_that_a_command_names_are_seen(tmp_path, named, written):
     path = fill(tmp_path / "data", old="") / named
-    assert paths_in(lambda: path) == paths_in({"nested": pickle.dumps(str(path))}) == [str(path)]
     since_ns = (tmp_path / "data/old").stat().st_ctime_ns + 1
     assert list(written_at(str(path), since_ns, set())) == []
     time.sleep(0.02)  # a tick of the disk's clock
