@@ -10,7 +10,8 @@ written.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple, TypeAlias
+from collections.abc import Iterator
+from typing import Final, NamedTuple, TypeAlias, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
@@ -47,7 +48,77 @@ class Watched(NamedTuple):
                     name.endswith(b".py") or name.rpartition(b"/")[0] in self.folders
                 ):  # only its name counts
                     view[name] = REMOVED if entry == REMOVED else FILE
+                else:  # it may replace a link
+                    view.pop(name, None)
         return view
+
+
+@final
+class LayerIndex:
+    """The indexes of many layers by name, so that a question costs only as much as the names in it.
+
+    Each layer has a position, and a higher one lies on top. Sets of layers are the bits of an integer.
+    """
+
+    def __init__(self) -> None:
+        self._indexes: dict[int, Entries] = {}
+        # By name the first position and the bits from there on: most names have one writer.
+        self._writers: dict[bytes, tuple[int, int]] = {}
+        self._by_folder: dict[bytes, set[bytes]] = {}
+        self._in_every_view: set[bytes] = set()
+
+    def put(self, position: int, index: Entries) -> None:
+        """Give a position an index, in place of any that it has."""
+        for name in self._indexes.get(position, {}):
+            first, bits = self._writers[name]
+            self._writers[name] = (first, bits ^ 1 << position - first)
+        self._indexes[position] = index
+        for name, entry in index.items():
+            before, bits = self._writers.get(name, (position, 0))
+            first = min(before, position)
+            self._writers[name] = (first, bits << before - first | 1 << position - first)
+            self._by_folder.setdefault(name.rpartition(b"/")[0], set()).add(name)
+            if entry[:1] == LINK or name.endswith(b".py"):
+                self._in_every_view.add(name)
+
+    def history(self, name: bytes, layers: int) -> list[int]:
+        """Return those of some layers that count for a name, from the last one that replaces it on."""
+        first, bits = self._writers.get(name, (0, 0))
+        found: list[int] = []
+        for offset in positions_in(bits & layers >> first):
+            found.append(first + offset)
+            entry = self._indexes[first + offset][name]
+            if entry[:1] not in (TAIL, FOLDER) or entry == FOLDER:  # else it adds bytes, or only a note
+                break
+        return found[::-1]
+
+    def hides(self, position: int, names: list[bytes], layers: int) -> bool:
+        """Return whether some layers replace or remove all of some names of the one at a position."""
+        for name in names:
+            if self.history(name, layers | 1 << position)[:1] <= [position]:
+                return False
+        return True
+
+    def view_of(self, watched: Watched, start: Entries, layers: int) -> Entries:
+        """Return the view of some layers on top of the view `start`."""
+        listed = [self._by_folder.get(folder, set()) for folder in watched.folders]
+        if layers.bit_count() < sum(map(len, listed)) + len(self._in_every_view):
+            whole = [self._indexes.get(position, {}) for position in positions_in(layers)]
+            return watched.view_of([start, *reversed(whole)])
+        parts = [
+            {name: self._indexes[position][name]}
+            for name in sorted(watched.names.union(self._in_every_view, *listed))
+            for position in self.history(name, layers)
+        ]
+        return watched.view_of([start, *parts])
+
+
+def positions_in(layers: int) -> Iterator[int]:
+    """Yield the positions of a set of layers, the highest first."""
+    while layers:
+        position = layers.bit_length() - 1
+        layers ^= 1 << position
+        yield position
 
 
 def encoded(name: str) -> bytes:
@@ -76,15 +147,15 @@ def condition_of(inputs_digest: bytes, watched: Watched, start: Entries, wanted:
     return inputs_digest + pack([*names, packed_index(start), digest_of(packed_index(wanted))])
 
 
-def is_met(condition: bytes, inputs_digest: bytes, indexes: list[bytes]) -> bool:
-    """Return whether a condition holds, given the digest of the submitted inputs and each layer's index."""
+def is_met(condition: bytes, inputs_digest: bytes, index: LayerIndex, layers: int) -> bool:
+    """Return whether a condition holds, given the digest of a task's submitted inputs, and its layers."""
     if len(condition) <= DIGEST_SIZE or not condition.startswith(inputs_digest):
         return False
     try:
         body = unpack_body_untrusted(condition[len(inputs_digest) :])
         names = {Body([name]).take_bytes() for name in body.take_list()}
         watched = Watched(names, {Body([name]).take_bytes() for name in body.take_list()})
-        view = watched.view_of([index_untrusted(index) for index in [body.take_bytes(), *indexes]])
+        view = index.view_of(watched, index_untrusted(body.take_bytes()), layers)
         return body.take_bytes() == digest_of(packed_index(view))
     except DecodeError:
         return False

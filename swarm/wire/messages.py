@@ -392,6 +392,8 @@ ENCODING_STEP: Final = 13
 """the last output of such a step: what it has used (`swarm.workspace.steps.records`)"""
 ENCODING_REMOTE_LAYER: Final = 14
 """in orders only: ``[size, job, task, output, digest, holders]`` of a layer from which a step reads ranges"""
+ENCODING_STACK: Final = 15
+"""in orders only: which layers a step sees (`swarm.wire.stacks`)"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,

@@ -20,7 +20,16 @@ import zlib
 from typing import Final, NamedTuple, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId, ObjectName
+from swarm.core.ids import (
+    DIGEST_SIZE,
+    GATHERED,
+    JOB_ID_SIZE,
+    NODE_ID_SIZE,
+    AttemptKey,
+    JobId,
+    NodeId,
+    ObjectName,
+)
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted, whole_units
 from swarm.wire.codec import Body, body_of, unpack_body_untrusted
@@ -390,7 +399,7 @@ def brought_rows(order: Assignment) -> list[object]:
     if order.function is not None:
         refs.append(order.function)
     for ref in refs:
-        if ref.data is not None:
+        if ref.data is not None and ref.output < GATHERED:
             rows.append([order.job, ref.task, ref.output, ref.size, ref.encoding, ref.data])
     return rows
 

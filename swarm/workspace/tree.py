@@ -41,6 +41,7 @@ Changes: TypeAlias = dict[str, os.stat_result | None]
 LOCKED: Final = 0o200
 """The mode of a placeholder whose opens nobody sees."""
 _FOLDER: Final = 0
+_NOTHING: Final = Entry(0)
 _PINS_MAX: Final = 64
 _BYTECODE: Final = "__pycache__"
 
@@ -82,6 +83,7 @@ class Tree:
         self._digests: dict[str, bytes] = {}
         self._adopted: dict[str, Original | None] = {}
         self._unfinished: set[str] = set()
+        self._inodes: dict[str, int] = {}  # of the last placeholder of each name
         self._pins: dict[int, int] = {}
         self._orders, self._reordered = FolderOrders(self.root), set[str]()
         events.watch(self.root, "")
@@ -94,11 +96,31 @@ class Tree:
         """Change to another version."""
         before, self.entries, self.content = self.entries, entries, content
         names = {name for name, entry in entries.items() if before.get(name) != entry}
-        self._reordered |= names
-        names = {name for name in names if name not in before or before[name][:-1] != entries[name][:-1]}
-        self.unfillable.update([name for name in names & self.held if name in self.placeholders.values()])
-        self._unfinished |= self._with_twins(names | (before.keys() - entries.keys()))
-        self.twins = _twins_in(entries)
+        self._follow(before, names | (before.keys() - entries.keys()))
+        if self.is_locked:
+            self.lock()
+
+    def change(self, changed: Mapping[str, Entry | None]) -> None:
+        """Do :meth:`update` for some names only, and in place: `entries` must be the tree's own."""
+        entries = self.entries
+        names = {name for name, entry in changed.items() if entries.get(name) != entry}
+        before = {name: entries.pop(name) for name in names if name in entries}
+        entries.update({name: entry for name in sorted(names) if (entry := changed[name])})
+        self._follow(before, names)
+        if self.is_locked and any([self._inodes.get(name) in self.placeholders for name in names]):
+            self.lock()
+
+    def _follow(self, before: Mapping[str, Entry], names: set[str]) -> None:
+        """Rebuild the names whose entries differ from earlier ones."""
+        entries = self.entries
+        pairs = {name: (before.get(name, _NOTHING), entries.get(name, _NOTHING)) for name in names}
+        self._reordered |= {name for name, (old, new) in pairs.items() if new.mode and old.rank != new.rank}
+        names = {name for name, (old, new) in pairs.items() if old[:-1] != new[:-1]}
+        held = [name for name in names & self.held if name in entries]
+        self.unfillable.update([name for name in held if name in self.placeholders.values()])
+        self._unfinished |= self._with_twins(names)
+        if any([old.inode or new.inode for old, new in pairs.values()]):
+            self.twins = _twins_in(entries)
         if self._may_defer:
             self._may_defer = False
             self.deferred = set() if self.twins else _deferrable(entries)
@@ -113,8 +135,6 @@ class Tree:
         self._unfinished.clear()
         self._orders.update(entries, self._reordered)
         self._reordered.clear()
-        if self.is_locked:
-            self.lock()
 
     def is_watched(self) -> bool:
         """Return whether inotify covers all its folders."""
@@ -327,10 +347,7 @@ class Tree:
         dated, self.folder_times = self.folder_times, {}
         if not (names or dated):
             return False
-        if any(
-            [name not in self._digests for name in names if name in self._signatures or name in self._adopted]
-        ):
-            self._forget(names)
+        self._forget(names)
         order, is_first = sorted(names), not (self._signatures or os.listdir(self.root))
         entries = self.entries
         links = {name: self.twins[name][0] for name in order if self.twins.get(name, [name])[0] != name}
@@ -359,10 +376,11 @@ class Tree:
         self._signatures.update({name: _signature(os.lstat(f"{self.root}/{name}")) for name in made})
 
     def _forget(self, names: Collection[str]) -> None:
-        for inode in [inode for inode, name in self.placeholders.items() if name in names]:
-            del self.placeholders[inode]
-            if inode in self._pins:
-                os.close(self._pins.pop(inode))
+        for name in names:
+            if self.placeholders.get(inode := self._inodes.pop(name, -1)) == name:
+                del self.placeholders[inode]
+                if inode in self._pins:
+                    os.close(self._pins.pop(inode))
 
     def _remove(self, name: str) -> None:
         path, entry = f"{self.root}/{name}", self.entries.get(name)
@@ -408,6 +426,7 @@ class Tree:
             self._folder_modes[name] = status.st_mode
         elif entry.is_file and entry.size:
             self.placeholders[status.st_ino] = name
+            self._inodes[name] = status.st_ino
             self._device = status.st_dev  # on overlayfs, that of the folders differs
             if entry.state == AHEAD:
                 self.fill(path, status)

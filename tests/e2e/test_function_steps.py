@@ -76,6 +76,34 @@ def test_files_pass_from_the_script_along_the_edges_and_back(project, way):
     assert sorted(path.name for path in project.folder.iterdir()) == ["dag.py", "log", "out", "rate"]
 
 
+def test_replaced_versions_are_freed_and_made_again_only_if_reuse_needs_them(project):
+    body = """
+    def step(number, add=1):
+        print("STEP")
+        state = Path("state").read_bytes()[0] + add if number else 1
+        Path("state").write_bytes(bytes([state]) * 300_000), write(f"note {number}", str(state))
+    def last(): return Path("state").read_bytes()[0], read("note 0", "note 2"), LAST
+    for number in range(4):
+        add(number, step, number, ADD if number == 3 else 1, after=[number - 1][:number], on=number % 2)
+    add("last", last, after=[3], on=0)
+    with swarm.connect() as mesh:
+        job = mesh.run_graph(graph)
+        print(job.result(), read("note 1"), Path("state").read_bytes()[0])
+        rows = mesh.call("results", {"job": job.id}, 60)["results"]
+        print(sum([row["size"] for row in rows]) // 300_000)
+    """
+
+    def submit(add, last, *words):
+        text = textwrap.dedent(body).replace("ADD", str(add)).replace("LAST", str(last))
+        project.write({"dag.py": HEAD + text})
+        done = project.run("submit", *words, "dag.py")
+        assert done.out == f"({3 + add}, ['1', '3'], {last}) ['2'] {3 + add}\n1\n"
+        return done.err.count("STEP")
+
+    assert [submit(1, 0), submit(1, 0, "--reuse"), submit(1, 1, "--reuse")] == [4, 0, 0]
+    assert 1 <= submit(2, 1, "--reuse") <= 4  # a node may have cached the version before
+
+
 def test_a_chain_that_was_sent_ahead_waits_for_the_files(project):
     body = """
     def step(number):

@@ -127,8 +127,7 @@ class Delivery:
             self.expect(tasks)
             if self.is_tree and (steps := _steps_among(tasks)):
                 pause_s = max(pause_s, STEPS_PAUSE_S)
-                for step in steps:  # they are saved together, once their edges are checked
-                    self._step_results(opened).source_of(step.step[0])
+                self._step_results(opened).fetch_ahead(steps)  # they are saved once their edges are checked
                 self.deliver_steps(opened, job.job, "", tasks if is_last else ())
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
@@ -184,7 +183,7 @@ class Delivery:
             is_own = str(self.save.resolve()) in origins
             tree = ResultTree(self.save, (), math.inf if is_own else self.submitted_at)
             kept = kept_as_it_was(scratch_files(records), self.save)
-            names = {change.name for step in steps for change in results.changes(step)}.difference(kept)
+            names = {change.name for some in results.changes(steps) for change in some}.difference(kept)
             for archive in results.archives(steps, self.save, names):
                 tree.save(replace(archive, origins=origins))
             self._unrelocated = results.unrelocated(steps)

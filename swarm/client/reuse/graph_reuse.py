@@ -42,6 +42,7 @@ from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versi
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
 from swarm.wire.job_part import REUSE, TaskSpec
+from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
 
@@ -218,7 +219,9 @@ class GraphReuse:
         runs = [run for key in own_keys for run in earlier.untaken(key)]
         check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
         wanted = list(filter(job.table.is_wanted, range(len(specs))))
-        plan = Plan(Graph(specs, keys, wanted, forced), earlier, check)
+        plan = Plan(
+            Graph(specs, keys, wanted, forced, mesh.engine.session.mesh_level >= LEVEL_0_10), earlier, check
+        )
         stored = CachedResults(mesh, job.job)
         needed = plan.settle(stored.has)
         while not (self._is_dry or stored.adopt(needed)):

@@ -20,8 +20,9 @@ from swarm.client.jobs.building.task_keys import LABEL_SIZE
 from swarm.exec.runtime.reuse.task_record import watched_by
 from swarm.wire.facts import REUSED, Completion, Output, digest_of_inputs
 from swarm.wire.job_part import TaskSpec, data_output_untrusted
-from swarm.wire.layer_views import Entries, condition_of
+from swarm.wire.layer_views import LayerIndex, condition_of
 from swarm.wire.messages import KIND_DATA, KIND_GROUP
+from swarm.wire.stacks import bulk_of, freed_size, is_freed
 from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
@@ -36,12 +37,14 @@ class Graph(NamedTuple):
         specs, keys: of its tasks.
         wanted: the tasks whose results the user gets.
         forced: those that run in any case, unless an earlier attempt of this script has run them.
+        may_lack_layers: whether its leader knows the marks of freed layers.
     """
 
     specs: list[TaskSpec]
     keys: list[bytes]
     wanted: Collection[int]
     forced: Collection[int]
+    may_lack_layers: bool = True
 
 
 class _Offer(NamedTuple):
@@ -68,8 +71,11 @@ class Plan:
         self._graph = graph
         self._earlier = earlier
         self._check = check
-        self._writers: dict[int, set[int]] = {}  # of each task, the offered ancestors that write files
-        self._indexes: dict[int, Entries] = {}  # of their layers
+        self._layers: dict[int, int] = {}  # of each task as bits, the offered ancestors that write files
+        self._index = LayerIndex()  # of their layers
+        self._writers = 0
+        self._groups: dict[int, tuple[set[int], int]] = {}  # their members, and the layers behind those
+        self._group_digests: dict[tuple[int, int], bytes | None] = {}  # by group and earlier job
         self._has_layers = earlier.has_layers
         self._offers: dict[int, _Offer] = {}
         self._data: dict[int, bytes] = {}
@@ -77,10 +83,11 @@ class Plan:
         for index, spec in enumerate(graph.specs):
             if spec.kind == KIND_DATA:
                 self._data[index] = data_output_untrusted(spec.payload).digest
-            elif spec.kind != KIND_GROUP:
-                self._producers[index] = self._producers_of(spec)
-        for index in self._producers:
-            self._match(index, graph.specs[index])
+            elif spec.kind == KIND_GROUP:
+                self._groups[index] = self._producers_of(spec)
+            else:
+                self._producers[index], self._layers[index] = self._producers_of(spec)
+                self._match(index, spec)
 
     def settle(self, is_stored: Callable[[list[Output]], bool]) -> dict[int, list[Output]]:
         """Withdraw the offers whose results are needed and not stored; return the other needed results."""
@@ -91,11 +98,19 @@ class Plan:
                 index for index, offer in self._offers.items() if has_step_outputs(offer.run.task.outputs)
             ]
             needed = {*self._graph.wanted, *writers}
+            # Of each task that may run and of the user, the layers that are sure to be reused.
+            closed = self._writers & ~sum([1 << index for index in writers if index in self.open])
+            readers = {closed: None}
             for index in reversed(self._producers):
-                offer = self._offers.get(index)
-                if offer is not None and index in needed and not is_stored(offer.run.task.outputs):
+                if (
+                    index in self._offers
+                    and index in needed
+                    and not self._is_there(index, readers, is_stored)
+                ):
                     self._withdraw(index, "their results are needed and no longer stored")
                     self.open.add(index)
+                if index in self.open:
+                    readers[self._layers[index] & closed] = None
                 needed |= self._needs_of(index)
             if len(self._offers) == count:
                 return {index: self._offers[index].run.task.outputs for index in needed & self._offers.keys()}
@@ -108,19 +123,48 @@ class Plan:
             completions.append(Completion(index, 1, REUSED, condition, 0.0, run.task.reused_outputs(), None))
         return completions
 
-    def _producers_of(self, spec: TaskSpec) -> set[int]:
-        found = set[int]()
-        for source in spec.inputs[::2]:
-            if self._graph.specs[source].kind == KIND_GROUP:
-                found |= self._producers_of(self._graph.specs[source])
-            elif source not in self._data:
-                found.add(source)
-        return found
+    def _is_there(
+        self, index: int, readers: dict[int, None], is_stored: Callable[[list[Output]], bool]
+    ) -> bool:
+        """Return whether an offer has all that is needed of it, given the sets of layers that may be read.
+
+        Its layer may have been freed. Then it is taken from a cache, or else has to be hidden in those sets.
+        """
+        offer = self._offers[index]
+        outputs = offer.run.task.outputs
+        if not has_step_outputs(outputs) or not is_freed(layer := outputs[-2]):
+            return is_stored(outputs)
+        cached = Output(layer.digest, freed_size(layer.data), layer.encoding, None, (), layer.record)
+        bulk = bulk_of(outputs)
+        is_hidden = index not in self.open and all(
+            self._index.hides(index, bulk, layers & self._writers)
+            for layers in reversed(readers)
+            if layers >> index & 1
+        )
+        if is_hidden and self._graph.may_lack_layers:
+            return is_stored(outputs)
+        task = offer.run.task._replace(outputs=[*outputs[:-2], cached, outputs[-1]])
+        self._offers[index] = offer._replace(run=offer.run._replace(task=task))
+        return is_stored(task.outputs)
+
+    def _producers_of(self, spec: TaskSpec) -> tuple[set[int], int]:
+        """Return the tasks that a task or group needs, and the layers that they pass on."""
+        direct = {source for source in spec.inputs[::2] if source not in self._data}
+        groups = [self._groups[source] for source in direct if source in self._groups]
+        if len(groups) == len(direct) == 1:
+            return groups[0]
+        layers = 0
+        for source in direct:
+            layers |= self._groups[source][1] if source in self._groups else self._layers[source]
+            if source in self._offers and has_step_outputs(self._offers[source].run.task.outputs):
+                layers |= self._writers & 1 << source
+        return {source for source in direct if source not in self._groups}.union(
+            *[members for members, _ in groups]
+        ), layers
 
     def _match(self, index: int, spec: TaskSpec) -> None:
         """Offer the latest run that counts for a task, or note why the latest does not."""
         producers = self._producers[index]
-        self._writers[index] = set().union(*[self._writers[producer] for producer in producers])
         if not self.open.isdisjoint(producers):
             self.open.add(index)
         reasons = []
@@ -129,8 +173,8 @@ class Plan:
             if isinstance(offer, _Offer):
                 self._offers[index] = offer
                 if written := run.task.written():
-                    self._indexes[index] = written
-                    self._writers[index].add(index)
+                    self._index.put(index, written)
+                    self._writers |= 1 << index
                 return
             reasons.append(offer)
         if spec.name in self._earlier.names:
@@ -150,8 +194,7 @@ class Plan:
         assert record is not None, "a run without a record does not count"
         start, wanted = self._check.views_of(record)
         watched = watched_by(record)
-        layers = [self._indexes[writer] for writer in sorted(self._writers[index])]
-        differences = watched.view_of([start, *layers]).items() ^ wanted.items()
+        differences = self._index.view_of(watched, start, self._layers[index]).items() ^ wanted.items()
         if differences and index not in self.open:
             return f"{min(differences)[0].decode(errors='replace')!r} has changed"
         if not (self._has_layers or differences):
@@ -169,7 +212,9 @@ class Plan:
             if source in self._data:
                 digest: bytes | None = self._data[source]
             elif self._graph.specs[source].kind == KIND_GROUP:
-                digest = self._group_digest(source, run)
+                if (case := (source, id(run.graph))) not in self._group_digests:
+                    self._group_digests[case] = self._group_digest(source, run)
+                digest = self._group_digests[case]
             else:
                 digest = self._result_digest(source, number, run)
             if digest is None or not (source in self._data or digest in had):
@@ -217,4 +262,5 @@ class Plan:
 
     def _withdraw(self, index: int, why: str) -> None:
         del self._offers[index]
+        self._writers &= ~(1 << index)
         self.reasons[index] = why

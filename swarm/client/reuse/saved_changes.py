@@ -49,7 +49,8 @@ class SavedChanges:
         self._appends = defaultdict[str, list[Change]](list)
         self._removed: list[_Removed] = []
         steps = [outputs[-1] for outputs in list_results(mesh, job)[1] if outputs[-1].step]
-        changes = [(step, change) for step in steps for change in self._results.changes(step)]
+        each = zip(steps, self._results.changes(steps), strict=True)
+        changes = [(step, change) for step, some in each for change in some]
         by_name = histories([change for _, change in changes])
         self.own = {name for name, history in by_name.items() if saved_position(history, root / name) >= 0}
         log = SaveLog(Home(default_home()).saved)

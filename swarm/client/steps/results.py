@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import shutil
 import tempfile
 import weakref
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from hashlib import blake2b
 from pathlib import Path
@@ -23,6 +24,7 @@ from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original
 from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.wire.stacks import freed_size
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge
@@ -35,6 +37,10 @@ if TYPE_CHECKING:
 _NO_USES: Final = StepRecord((0, 0), (), "", "", is_checked=False, is_stacked=True)
 
 
+class LayerFreed(StorageError):
+    """A layer has been freed since the results of its job were listed."""
+
+
 @final
 class StepResults:
     """Fetches the outputs of steps, each once. Its methods take results that have `Result.step`.
@@ -44,7 +50,7 @@ class StepResults:
 
     def __init__(self, opened: Session) -> None:
         self._opened = opened
-        self._fetched: dict[object, Path] = {}
+        self._fetched: dict[tuple[bytes, int, int], tuple[str, Path]] = {}  # with their digests
         self._reused: set[tuple[bytes, int]] = set()
         self._parse = functools.cache(step_records_untrusted)
 
@@ -54,11 +60,10 @@ class StepResults:
         weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
         return folder
 
-    def spooled(self, pieces: Iterable[bytes]) -> Path:
+    def _spooled(self, data: bytes) -> Path:
         """Return a temporary file with some content; it lasts as long as this object."""
         try:
-            with (path := self._folder / os.urandom(8).hex()).open("wb") as file:
-                file.writelines(pieces)
+            (path := self._folder / os.urandom(8).hex()).write_bytes(data)
         except OSError as error:
             raise StorageError(
                 f"cannot keep the files of steps: {error}; set TMPDIR to a larger disk"
@@ -69,9 +74,13 @@ class StepResults:
         """Return where the bytes of any output are."""
         if output.data is not None:
             return output.data
-        if (key := _key_of(output)) not in self._fetched:
-            self._fetched[key] = self.spooled(output.fetched(self._opened).content())
-        return self._fetched[key]
+        key = (output.job, output.task, output.output)
+        if key not in self._fetched or self._fetched[key][0] != output.path:
+            data = output.fetched(self._opened).data or b""
+            if freed_size(data):
+                return data
+            self._fetched[key] = (output.path, self._spooled(data))
+        return self._fetched[key][1]
 
     def records(self, files: Result) -> list[StepRecord]:
         """Return those of a task's runs. Only :meth:`graph_records` learns which are reused."""
@@ -80,12 +89,55 @@ class StepResults:
         is_reused = (files.job, files.task) in self._reused
         return [_placed(record, files.order, files.name, is_reused) for record in records]
 
-    def changes(self, files: Result) -> list[Change]:
-        """Return those of a task's runs."""
-        changes = layers.layer_untrusted(self.source_of(files.step[0]))
-        if any([record.is_stacked for record in self.records(files)]):
-            return [change._replace(order=(files.order, change.order[1])) for change in changes]
-        return changes
+    def changes(self, steps: list[Result]) -> list[list[Change]]:
+        """Return those of each of some tasks, which are in order.
+
+        What a later one replaces may lack its content, so a layer that has nothing else is not fetched.
+
+        Raises:
+            LayerFreed: a task that was not listed has replaced a layer.
+        """
+        found: list[list[Change]] = []
+        replaced = set[str]()
+        for step in reversed(steps):
+            runs = self.records(step)
+            told = [
+                Change(run.order, name, one[0], digest=one[1])
+                for run in runs
+                for name, one in run.changes.items()
+            ]
+            is_needed = (
+                step.step[0].data is not None or not told or any([one.name not in replaced for one in told])
+            )
+            changes = self._changes_in(step, any([run.is_stacked for run in runs])) if is_needed else []
+            if not is_needed or step.step[0].output == step.step[1].output:  # then it is only the rest
+                self._discard((step.job, step.task, step.step[1].output - 1))
+            lacking = replaced.intersection([one.name for one in told]) - {one.name for one in changes}
+            found.append(changes + [one for one in told if one.name in lacking])
+            replaced.update([one.name for one in changes if one.kind in (FILE, LINK, REMOVED)])
+        return found[::-1]
+
+    def fetch_ahead(self, steps: list[Result]) -> None:
+        """Fetch the layers of a running job, but none with a file that is being replaced."""
+        names = [
+            {name for run in self.records(step) for name, one in run.changes.items() if one[0] == FILE}
+            for step in steps
+        ]
+        counts = Counter(itertools.chain(*names))
+        for step, written in zip(steps, names, strict=True):
+            if all([counts[name] == 1 for name in written]):
+                self.source_of(step.step[0])
+
+    def _discard(self, output: tuple[bytes, int, int]) -> None:
+        if output in self._fetched:
+            self._fetched.pop(output)[1].unlink()
+
+    def _changes_in(self, files: Result, is_stacked: bool) -> list[Change]:
+        source = self.source_of(files.step[0])
+        if isinstance(source, bytes) and freed_size(source):
+            raise LayerFreed(f"the files of task {files.name!r} are no longer stored; run it again")
+        changes = layers.layer_untrusted(source)
+        return [one._replace(order=(files.order, one.order[1])) for one in changes] if is_stacked else changes
 
     def graph_records(self, listing: Listing) -> list[StepRecord]:
         """Return the records of all ended tasks of a graph, with their edges, for `missing_edges`."""
@@ -116,7 +168,7 @@ class StepResults:
     def unrelocated(self, steps: list[Result]) -> list[str]:
         """Return the files whose last version works only on its node."""
         found = {(run.order, name) for one in steps for run in self.records(one) for name in run.unrelocated}
-        last = layers.combined([change for one in steps for change in self.changes(one)]) if found else {}
+        last = layers.combined(itertools.chain(*self.changes(steps))) if found else {}
         return sorted({name for order, name in found if name not in last or last[name][0].order <= order})
 
     def archives(self, steps: list[Result], root: Path, names: set[str] | None = None) -> Iterator[Result]:
@@ -126,8 +178,8 @@ class StepResults:
         Given some `names`, all others are left out.
         """
         changes = [
-            [change for change in self.changes(step) if names is None or change.name in names]
-            for step in steps
+            [change for change in some if names is None or change.name in names]
+            for some in self.changes(steps)
         ]
         every = [change for some in changes for change in some]
         runs = {run.order: run for one in steps for run in self.records(one)}
@@ -201,10 +253,6 @@ def _with_fan_outs_joined(runs_by_task: dict[int, list[StepRecord]]) -> list[Ste
     return joined
 
 
-def _key_of(output: Result) -> object:
-    return output.job, output.task, output.output, output.path
-
-
 def _archive(
     step: Result, files: dict[str, list[Change]], originals: dict[str, Original], doubts: dict[str, str]
 ) -> Result:
@@ -243,7 +291,7 @@ def saved_position(history: list[Change], path: Path) -> int:
             digest.update(piece)
         if layers.kind_of([one]) == present and content in (
             b"",
-            digest.digest() if has_tails else one.digest,
+            digest.digest() if one.kind in TAILS else one.digest,
         ):
             found = at
     return found

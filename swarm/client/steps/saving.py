@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
@@ -11,10 +13,11 @@ from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
 from swarm.client.management.misses import allows_missing, misses_of
+from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
-from swarm.client.steps.results import StepResults, kept_as_it_was
+from swarm.client.steps.results import LayerFreed, StepResults, kept_as_it_was
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
@@ -65,6 +68,15 @@ class FileSaver:
             Any error about a missing edge or program.
         """
         listing = list_results(self._mesh, self._job)[1]
+        while True:
+            try:
+                return self._save(listing, state)
+            except LayerFreed:
+                before, listing = listing, list_results(self._mesh, self._job)[1]
+                if list(map(_layer_of, self._steps(before))) == list(map(_layer_of, self._steps(listing))):
+                    raise
+
+    def _save(self, listing: Listing, state: str) -> SwarmError | None:
         steps = self._steps(listing)
         # Until the end, it is not known which steps are unordered.
         records = self._results.graph_records(listing) if state else []
@@ -77,7 +89,11 @@ class FileSaver:
         self._save_new(steps, scratch_files(records))
         if state != "done":
             return None
-        return self._missed_error(listing) or self._late_error(listing, steps)
+        if error := self._missed_error(listing) or self._late_error(listing, steps):
+            return error
+        with contextlib.suppress(SwarmError, TimeoutError):  # its layers merely stay for longer
+            self._mesh.call("fetched", {"job": self._job, "files": True}, ASK_TIMEOUT_S)
+        return None
 
     def _missed_error(self, listing: Listing) -> SwarmError | None:
         if NODE_VARIABLE in os.environ:  # the command that has submitted this program reports on it
@@ -102,8 +118,7 @@ class FileSaver:
 
     def _save_new(self, steps: list[Result], scratch: dict[str, MissingEdge]) -> None:
         new = [step for step in steps if step.task not in self._saved_tasks]
-        self._saved_tasks.update([step.task for step in new])
-        files = layers.combined([change for step in new for change in self._results.changes(step)])
+        files = layers.combined(itertools.chain(*self._results.changes(new)))
         unsaved = {name: scratch[name] for name in scratch.keys() & files.keys() - self._saved.keys()}
         for name in kept_as_it_was(unsaved, self._root):
             del files[name]
@@ -114,6 +129,7 @@ class FileSaver:
                     apply_changes(self._root / name, files[name])
         else:
             self._commit(self._folder, steps, set(files))
+        self._saved_tasks.update([step.task for step in new])
         for name, parts in files.items():
             self._saved[name] = max(parts[-1].order, self._saved.get(name, (0, 0)))
 
@@ -143,6 +159,10 @@ class FileSaver:
                     Failure(ERROR_TASK, PROGRAM_NOT_FOUND, text, "", b""), names.get(task, ""), ""
                 )
         return None
+
+
+def _layer_of(step: Result) -> tuple[int, int]:
+    return step.task, step.output
 
 
 def _say(line: str) -> None:

@@ -75,6 +75,7 @@ from swarm.wire.messages import (
     ENCODING_GROUP,
     ENCODING_LAYER,
     ENCODING_SLICES,
+    ENCODING_STACK,
     ERROR_EXECUTOR_DIED,
     ERROR_NODE,
     KIND_COMPARISON,
@@ -84,6 +85,7 @@ from swarm.wire.messages import (
     KIND_SCRIPT,
 )
 from swarm.wire.ranges import MARK
+from swarm.wire.stacks import OF_STACKS
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.paths import open_own
 
@@ -375,7 +377,7 @@ class Runner:
             except OSError:  # an earlier task deleted it
                 Path(self._temporary).mkdir(parents=True, exist_ok=True)
         inputs = self._verified_inputs(attempt) if attempt.inputs or self._verify else []
-        layers = _take_layers(inputs) if inputs and inputs[-1].encoding == ENCODING_LAYER else []
+        layers = _take_layers(inputs) if inputs and inputs[-1].encoding in OF_STACKS else []
         if attempt.environment:
             inputs = self._environment.enter(attempt, inputs)
             self._folder = self._environment.folder
@@ -577,7 +579,7 @@ def _follow_node(kind: int, *fields: Any) -> None:
 
 def _take_layers(inputs: list[TaskInput]) -> list[TaskInput]:
     """Remove and return the last inputs: the files of the task's submitter, and then of its ancestors."""
-    count = len(inputs)
+    count = next((at for at, given in enumerate(inputs) if given.encoding == ENCODING_STACK), len(inputs))
     while count and inputs[count - 1].encoding == ENCODING_LAYER:
         count -= 1
     layers = inputs[count:]

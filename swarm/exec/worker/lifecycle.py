@@ -28,7 +28,7 @@ from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import Run, RunState
 from swarm.wire.facts import Completion, Failure, Output, node_lost
-from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
+from swarm.wire.messages import ENCODING_STACK, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment
 
 
@@ -100,6 +100,9 @@ class Lifecycle:
             self.give_back(key)
             return
         input_count = len(assignment.inputs)
+        for position, ref in enumerate(assignment.inputs):
+            if ref.encoding == ENCODING_STACK:  # it stands for the layers behind it
+                input_count = position + 1
         unknown = self._groups.resolve(assignment)
         if unknown >= 0:
             self._table.report_lost((job, unknown, 0), self._node_id)

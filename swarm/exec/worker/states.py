@@ -71,7 +71,7 @@ class Run:
     Attributes:
         order: number by arrival, >= 1; unique while the node lives, and the run's name in the object table.
         names: the objects it needs: the function first when there is one, then the inputs.
-        input_count: of the inputs, those that the leader named; members of groups follow.
+        input_count: of the inputs, those that count in P3; layers and members of groups follow.
         width: slots it occupies, 0 for a task that asks for no cpu.
         environment: which executors can run it: those with the environment of its assignment; for a task that
             asks for resources, or is a process, a fresh one, which nobody else uses.

@@ -12,7 +12,7 @@ Groups are never packed, and are in none of their job's counts.
 from __future__ import annotations
 
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.layers import own_inputs
+from swarm.scheduler.jobs.task_graph import own_inputs
 from swarm.scheduler.jobs.task_states import Task
 
 

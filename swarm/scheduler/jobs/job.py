@@ -22,7 +22,7 @@ from typing import Final, final
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
-from swarm.scheduler.jobs.layers import attach_layers, is_offer_valid
+from swarm.scheduler.jobs.layers import Layers
 from swarm.scheduler.jobs.parentage import (
     NO_LIFE,
     ScriptAttempt,
@@ -133,7 +133,8 @@ class Job:
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_steps, has_numbered_steps: whether its meta has `COMMANDS` or `STEPS`, and the latter.
-        has_layers: whether a task has written files that the leader passes on; see `layers`.
+        has_layers: whether a task has written files that the leader passes on.
+        layers: see there.
         has_pinned: whether some of its tasks are pinned to a node.
         lent: the data that its client can send again -> whether it is due for replicas.
         home, is_attached: the nodes on its submitter's machine, and whether the submitter still waits there.
@@ -200,6 +201,7 @@ class Job:
         self.has_steps = False
         self.has_numbered_steps = False
         self.has_layers = False
+        self.layers: Final = Layers()
         self.retry_of = b""
         self.shift = 0
         self.owner = b""
@@ -315,8 +317,10 @@ class Job:
 
         The caller sees to its attempts, outputs and neighbours. Only packed tasks change otherwise, in bulk.
         """
-        if state == READY and self.has_layers and not self._attach_layers(task):
-            return
+        if self.has_layers and state <= READY:
+            self.layers.forget_stack(task)
+            if state == READY and not task.is_data and not self._link_layers(task):
+                return
         before = task.state
         assert state in TRANSITIONS[before], f"task {task.index} goes from state {before} to {state}"
         task.state = state
@@ -343,15 +347,23 @@ class Job:
             self.cancelled += 1 if state == CANCELLED and not is_group else 0
             self.tasks.finished.append(task.index)
 
-    def _attach_layers(self, task: Task) -> bool:
-        """Give a task the files of its ancestors; return False if it has to wait for some that were lost."""
-        unfinished = attach_layers(self.tasks, task)
-        for source in unfinished:
-            if source.is_final():  # it could not be made again
-                self.backlog.append(Fanout(source, dependency_failure(source)))
-        if unfinished and task.state == READY:
+    def _link_layers(self, task: Task) -> bool:
+        """Give a task its edges to layers; return False if it has to wait for some that were lost."""
+        self.layers.link(self.tasks, task, [])
+        if task.waiting_count and task.state == READY:
             self.transition(task, WAITING)
-        return not unfinished
+        return not task.waiting_count
+
+    def has_layers_for(self, task: Task) -> bool:
+        """Return whether a task can get its layers. Else it waits for them to be made again, or fails."""
+        lacking = self.layers.lacking(self.tasks, task)
+        for source in lacking if task.state == READY else []:
+            if source.state > DONE:
+                self.fail(task, dependency_failure(source))
+            self.revive(source)
+        if lacking and task.state == READY and self._link_layers(task):
+            self.push_back(task)
+        return not lacking
 
     # Building
 
@@ -700,17 +712,23 @@ class Job:
             found.extend(self.early.pop(self._hopeful.pop(), []))
         return found
 
+    def expected_digest(self, task: Task, claimed: bytes = b"") -> bytes | None:
+        """Return what `Layers.digest_for` does."""
+        expected = expected_inputs_digest(self.tasks, task)
+        if expected is None or not self.has_layers:
+            return expected
+        return self.layers.digest_for(self.tasks, task, claimed)
+
     def _judge(self, task: Task, completion: Completion, outputs: list[Output], is_holder: bool) -> bool:
         """Let a success win when its inputs are the winners' (P3); keep it when they have none yet."""
-        expected = expected_inputs_digest(self.tasks, task)
-        if expected is not None and self.has_layers:  # it may never have been READY under this leader
-            self._attach_layers(task)
-            expected = expected_inputs_digest(self.tasks, task)
+        expected = self.expected_digest(task, b"" if completion.node == REUSED else completion.inputs_digest)
         if expected is None:
             self.early.setdefault(task.index, []).append(completion)
             self._leave_running(task)
             return False
-        if completion.node == REUSED and is_offer_valid(self.tasks, task, completion.inputs_digest):
+        if completion.node == REUSED and self.layers.is_offer_valid(
+            self.tasks, task, completion.inputs_digest
+        ):
             completion = Completion(task.index, completion.attempt, REUSED, expected, 0.0, outputs, None)
         if expected != completion.inputs_digest:
             self._leave_running(task)
@@ -737,12 +755,14 @@ class Job:
 
     def _win(self, task: Task, completion: Completion, outputs: list[Output], is_holder: bool) -> None:
         self._stop_all(task)
+        if has_step_outputs(outputs) and not self.has_numbered_steps:
+            self.has_layers = task.is_kept = True
+        if self.has_layers:
+            self.layers.note_success(self.tasks, task, outputs, completion.node if is_holder else b"")
         self.unsure += task.win(completion, outputs, is_holder)
         self.transition(task, DONE)
         self.changed = True
         self.won.append(task.index)
-        if has_step_outputs(outputs) and not self.has_numbered_steps:
-            self.has_layers = task.is_kept = True
         if task.is_kept:
             self.updates.append(completion)
         self._tell_dependents(task)
@@ -773,7 +793,8 @@ class Job:
         if len(task.dependents) > self.slice_tasks:
             self.backlog.append(Fanout(task, None))
         else:
-            for index in task.dependents:
+            # A dependent that becomes READY changes its edges to layers.
+            for index in task.dependents[:] if self.has_layers else task.dependents:
                 self._unblock(index)
         if self.backlog and self.early:  # counts of inputs are behind
             self._hopeful.extend([index for index in task.dependents if index in self.early])
@@ -965,6 +986,8 @@ class Job:
             consumes = 0 if lost.is_consuming() else 1
             self.transition(lost, WAITING)
             lost.lose_outputs()
+            if self.has_layers:
+                self.layers.note_lost(lost)
             lost.holders = {}
             lost.copies = {}
             self.changed = True
@@ -1000,6 +1023,7 @@ class Job:
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
+        self.layers.forget_shown()
         for task in self.tasks.unpacked():
             if task.drop_node(node):
                 if task.spec.kind == KIND_DATA and not is_available(task):
@@ -1010,8 +1034,14 @@ class Job:
         """Revive a DONE task whose outputs have no holder although somebody still wants them."""
         if self.verdict or self.is_cancelled or (self.fails_whole and self.failed > 0):
             return
+        self.free_layers()
         if task.state == DONE and not task.is_released and self._is_needed(task) and not is_available(task):
             self.revive(task)
+
+    def free_layers(self) -> None:
+        """Free the versions of files that no task can need."""
+        if self.has_layers and self.has_all_parts():
+            self.layers.free(self.tasks)
 
     def unkeep(self, task: Task) -> None:
         """Take that the client no longer wants a task's outputs."""
@@ -1032,6 +1062,8 @@ class Job:
 
     def release_if_idle(self, task: Task) -> None:
         """Release outputs that nobody needs, unless they could not be had again: data, and what differs."""
+        if self.has_layers and not task.consumers_left and task.state == DONE and self.has_all_parts():
+            self.layers.forget_stack(task)
         is_unique = task.spec.kind == KIND_DATA or task.is_unsure
         if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
             if self._is_for_retry(task):

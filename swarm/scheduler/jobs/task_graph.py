@@ -32,6 +32,12 @@ def producers_of(task: Task) -> list[int]:
     return list(dict.fromkeys(producers)) if may_repeat else producers
 
 
+def own_inputs(task: Task) -> list[int]:
+    """Return the inputs of a task as its client has submitted them, without its edges to `layers`."""
+    inputs = task.spec.inputs
+    return inputs[: len(inputs) - 2 * task.layer_count] if task.layer_count else inputs
+
+
 def tolerated_producers(task: Task) -> dict[int, bool]:
     """Return the tasks whose failure a task takes as an input, instead of failing too."""
     producers = task.spec.inputs[::2]
@@ -50,10 +56,13 @@ def descendants_of(tasks: TaskTable, task: Task) -> list[Task]:
     return [tasks[index] for index in sorted(seen)]
 
 
-def expected_inputs_digest(tasks: TaskTable, task: Task) -> bytes | None:
-    """Return the digest that a success of `task` must carry (P3), None while an input has no winner."""
+def expected_inputs_digest(tasks: TaskTable, task: Task, more: list[bytes] | None = None) -> bytes | None:
+    """Return the digest that a success of `task` must carry (P3), None while an input has no winner.
+
+    The digests of its layers are `more`.
+    """
     digests: list[bytes] = []
-    inputs = task.spec.inputs
+    inputs = own_inputs(task)
     for position in range(0, len(inputs), 2):
         source = tasks[inputs[position]]
         output = inputs[position + 1]
@@ -64,7 +73,7 @@ def expected_inputs_digest(tasks: TaskTable, task: Task) -> bytes | None:
             return None
         else:
             digests.append(outputs[output].digest)
-    return digest_of_inputs(digests)
+    return digest_of_inputs(digests + more if more else digests)
 
 
 def is_available(task: Task) -> bool:

@@ -76,7 +76,7 @@ class Task:
     Attributes:
         job, index: its job, and its position there.
         spec: what the client submitted.
-        layer_count: how many inputs the leader has appended to that; see `layers`.
+        layer_count: how many edges the leader has appended to its inputs; see `layers`.
         number: what people call it: counts the job's tasks that are not data, from 0.
         part: the number of the part that describes it, or with which its large outputs were brought.
         is_data: whether the client submitted it as data or as a group: it is neither counted nor listed.

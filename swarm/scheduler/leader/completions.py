@@ -22,8 +22,9 @@ from swarm.scheduler.recovery.loading import is_vote, verdict_of
 from swarm.scheduler.recovery.script_starts import started_attempt
 from swarm.scheduler.term import TIMER_UNLOCATED
 from swarm.scheduler.validation.reviewer import Reviewer
-from swarm.wire.facts import Completion
+from swarm.wire.facts import REUSED, Completion
 from swarm.wire.messages import ERROR_NODE
+from swarm.wire.stacks import is_freed
 
 
 @final
@@ -67,6 +68,8 @@ class Completions:
             self._apply_leader_fact(job, task, completion, now)
         if task is None or completion.node == CHOOSER:
             return  # a faulty checkpoint has dropped its part, or the fact is about no attempt
+        if completion.node == REUSED and self._has_run_for_layer(job, completion):
+            return
         self._touched[job_id] = True
         key = (job_id, task.index, completion.attempt)
         if is_live or not self._dispatcher.has_given(completion.node, key):
@@ -84,6 +87,13 @@ class Completions:
             self._apply_reviewed(job, self._reviewer.take(job, task, completion, is_live, now), now)
         else:
             self._apply_outcome(job, task, completion, is_live, now)
+
+    def _has_run_for_layer(self, job: Job, offer: Completion) -> bool:
+        """Return whether an offer lacks a layer, which its task has made again under an earlier leader."""
+        if not any([is_freed(output) for output in offer.outputs or []]):
+            return False
+        facts = self._records.facts_of(job.job).of_task(offer.task)
+        return any([fact.node != REUSED and fact.outputs is not None for fact in facts])
 
     def settle_reviews(self, now: float) -> None:
         """Apply the runs that were held back and count now."""

@@ -117,6 +117,7 @@ def take_failure(
             failure = _given_up(f"{task.deaths} executors that ran it died", failure)
     elif failure.kind == ERROR_NODE:
         task.node_faults += 1
+        job.layers.forget_shown()
         is_over = task.node_faults >= config.node_faults_max
         # After a refused wait, placement holds the task back until there is room.
         task.not_before = now + _pause_s(1 if failure.is_refused_wait() else task.node_faults, config)

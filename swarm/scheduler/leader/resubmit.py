@@ -19,8 +19,7 @@ from typing import Final, final
 
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, NODE_ID_SIZE, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
-from swarm.scheduler.jobs.layers import inherited_layers, own_inputs
-from swarm.scheduler.jobs.task_graph import is_available
+from swarm.scheduler.jobs.task_graph import is_available, own_inputs
 from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
 from swarm.scheduler.leader.paging import Cursor
@@ -37,8 +36,9 @@ from swarm.wire.job_part import (
     has_record,
     options_untrusted,
 )
-from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, KIND_DATA, KIND_PROGRAM
+from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, ENCODING_STEP, KIND_DATA, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
+from swarm.wire.stacks import as_rest, is_freed
 
 TASKS_MAX: Final = 5_000
 BYTES_MAX: Final = 4 * 1024 * 1024
@@ -106,7 +106,7 @@ class _Plan:
         self.lost = spec.name if spec.kind == KIND_DATA else self.lost
         if spec.function >= 0:
             self._need(spec.function, 0)
-        inputs = own_inputs(task) + _layers_of(job, task)
+        inputs = own_inputs(task) + job.layers.of_ended(job.tasks, task)
         for position in range(0, len(inputs), 2):
             self._need(inputs[position], inputs[position + 1])
 
@@ -127,7 +127,8 @@ class _Plan:
             is_needed = self.is_needed(task.index, number)
             is_wanted = is_needed or (task.is_kept and task.spec.kind != KIND_DATA)
             is_void = task.index in job.groups or self.marks[task.index] & _STALE != 0
-            if is_wanted and (is_void or available_output(job, task, number, records) is None):
+            find = available_input if is_needed else available_output
+            if is_wanted and (is_void or find(job, task, number, records) is None):
                 return True
             if is_needed and number and not self.may_split:
                 return True
@@ -175,7 +176,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         if plan.marks[task.index] & _RUNS:
             specs.append(_shifted(job, task, places))
         else:
-            output = available_output(job, task, source[1], records) if plan.is_needed(*source) else None
+            output = available_input(job, task, source[1], records) if plan.is_needed(*source) else None
             payload = _NOTHING if output is None else data_payload(output)
             specs.append(TaskSpec(KIND_DATA, task.spec.name, -1, payload, [], 1, task.spec.options, False))
             if output is not None and output.data is None:
@@ -257,23 +258,24 @@ def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool 
         if of_graph:
             facts = records.facts_of(job.job).of_task(index)
             made = [with_data(one, at, facts).to_wire() for at, one in enumerate(outputs)]
-            row[6] = _inputs_of(job, spec)
+            row[6] = _inputs_of(job, task)
             row.extend([bytes(job.keys[index * DIGEST_SIZE : (index + 1) * DIGEST_SIZE]), spec.name, made])
         elif spec.kind == KIND_PROGRAM and not job.has_steps:
-            row[4], row[6] = spec.payload, _inputs_of(job, spec)
+            row[4], row[6] = spec.payload, _inputs_of(job, task)
         rows.append(row)
         size += len(pack(row))
     job.tasks.repack(mark)
     return answer
 
 
-def _inputs_of(job: Job, spec: TaskSpec) -> list[object]:
+def _inputs_of(job: Job, task: Task) -> list[object]:
     """Return the objects that a task has got, with bytes only where those say what is in a pack."""
     found: list[object] = []
-    for position in range(0, len(spec.inputs), 2):
-        source, number = job.tasks.get(spec.inputs[position]), spec.inputs[position + 1]
+    inputs = own_inputs(task)
+    for position in range(0, len(inputs), 2):
+        source, number = job.tasks.get(inputs[position]), inputs[position + 1]
         outputs = [] if source is None else source.outputs or []
-        failed = Output(digest_of_failure(job.job, spec.inputs[position]), 0, ENCODING_RAW, None)
+        failed = Output(digest_of_failure(job.job, inputs[position]), 0, ENCODING_RAW, None)
         one = outputs[number] if number < len(outputs) else failed
         data = one.data if one.encoding == ENCODING_MEMBER else None
         found.append(Output(one.digest, one.size, one.encoding, data).to_wire())
@@ -320,8 +322,12 @@ def available_output(job: Job, task: Task, number: int, records: JobRecords) -> 
     return output if output.data is not None or (not task.is_released and is_available(task)) else None
 
 
-def _layers_of(job: Job, task: Task) -> list[int]:
-    return inherited_layers(job.tasks, task, False) if job.has_layers and not task.is_data else []
+def available_input(job: Job, task: Task, number: int, records: JobRecords) -> Output | None:
+    """Return an `available_output` as a task gets it: a freed layer is gone, and its rest is a layer."""
+    output = available_output(job, task, number, records)
+    if output is None or is_freed(output):
+        return None
+    return as_rest(output) if job.has_layers and output.encoding == ENCODING_STEP else output
 
 
 def _shifted(job: Job, task: Task, places: dict[tuple[int, int], int]) -> TaskSpec:
@@ -333,7 +339,7 @@ def _shifted(job: Job, task: Task, places: dict[tuple[int, int], int]) -> TaskSp
     for position in range(0, len(own), 2):
         source = (own[position], own[position + 1])
         inputs.extend([places[source], 0] if source in places else [source[0] + shift, source[1]])
-    layers = _layers_of(job, task)
+    layers = job.layers.of_ended(job.tasks, task)
     for position in range(0, len(layers), 2):
         source = (layers[position], layers[position + 1])
         if source in places:  # else its task runs again, and the leader passes the new one on

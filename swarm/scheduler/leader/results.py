@@ -8,13 +8,14 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_pages import DATA, KEPT, PROGRAM, RELEASED, selector
-from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, FAILED
+from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, FAILED, Task
 from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.subscriptions import completion_of
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.facts import Completion, data_bytes, without_data
+from swarm.wire.facts import Completion, Output, data_bytes, without_data
 from swarm.wire.job_part import TaskSpec, without_record
 from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
+from swarm.wire.stacks import as_rest, is_freed
 
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of small results in one answer; the client asks for the others one by one, or for the next page."""
@@ -74,7 +75,7 @@ def results_of(
                 answer["unstarted"] = unstarted
                 page_bytes += len(program)
         roles = output_roles(task.spec)
-        for number, output in enumerate(without_record(task.spec, task.outputs or [])):
+        for number, output in _told_outputs(job, task):
             data = output.data if cursor.used_bytes + output.size <= bytes_max else None
             role, path = roles.get(number, (ROLE_VALUE, ""))
             if role == ROLE_SIZE:
@@ -97,6 +98,14 @@ def results_of(
                 }
             )
     return answer
+
+
+def _told_outputs(job: Job, task: Task) -> list[tuple[int, Output]]:
+    """Return the results of a task with their numbers; the rest of a freed layer takes its place."""
+    outputs = list(enumerate(without_record(task.spec, task.outputs or [])))
+    if len(outputs) > 2 and is_freed(outputs[-2][1]) and job.layers.is_replaced(task.index):
+        outputs[-2] = (outputs[-1][0], as_rest(outputs[-1][1]))
+    return outputs
 
 
 def outcomes_of(job: Job, cursor: Cursor, args: dict[str, object]) -> dict[str, object]:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.layers import inherited_layers, own_inputs
+from swarm.scheduler.jobs.task_graph import own_inputs
 from swarm.scheduler.jobs.task_states import FAILED, STATE_NAMES, Task
-from swarm.scheduler.leader.resubmit import available_output
+from swarm.scheduler.leader.resubmit import available_input
 from swarm.scheduler.leader.results import ANSWER_BYTES_MAX
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.failed_inputs import failure_as_input
@@ -20,8 +20,7 @@ def task_with_inputs(job: Job, records: JobRecords, task: Task) -> dict[str, obj
     """
     spec = task.spec
     wanted: list[tuple[int, int, int]] = []
-    # An archive has the task as it was submitted, without the layers that a leader appended.
-    inputs = own_inputs(task) + (inherited_layers(job.tasks, task, False) if job.has_layers else [])
+    inputs = own_inputs(task) + job.layers.of_ended(job.tasks, task)
     for index, output in zip(inputs[::2], inputs[1::2], strict=True):
         if index in job.groups:
             group = job.tasks[index].spec
@@ -35,7 +34,7 @@ def task_with_inputs(job: Job, records: JobRecords, task: Task) -> dict[str, obj
     room = ANSWER_BYTES_MAX
     for index, output, slice_number in wanted:
         source = job.tasks[index]
-        stored = available_output(job, source, output, records)
+        stored = available_input(job, source, output, records)
         if source.state == FAILED and source.failure and job.tolerates(task.index, index):
             stored = failure_as_input(job.job, index, source.spec.name, source.failure)
         elif stored is not None and stored.data is not None:

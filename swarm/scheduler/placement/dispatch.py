@@ -64,6 +64,7 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
+from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -74,7 +75,7 @@ from swarm.wire.messages import (
     RELEASE_OBJECTS,
     RETRACT,
 )
-from swarm.wire.orders import REFERRED_BYTES_MIN, Assignment, brought_rows, refer_to_payload
+from swarm.wire.orders import REFERRED_BYTES_MIN, Assignment, InputRef, brought_rows, refer_to_payload
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
@@ -535,6 +536,14 @@ class Dispatcher:
 
     def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool, is_fixed: bool = False) -> None:
         """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
+        stack: InputRef | None = None
+        layers: list[int] | None = None
+        if job.has_layers:
+            job.layers.is_flat |= any([other.level < LEVEL_0_10 for other in self._listed])
+            if not job.has_layers_for(task):
+                return
+            stack, layers = job.layers.for_order(job.tasks, task, worker.node)
+            job.layers.link(job.tasks, task, layers)
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
         if spec.kind == KIND_SCRIPT and job.is_single() and not job.has_validation:
@@ -558,9 +567,9 @@ class Dispatcher:
         )
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         self._describe_groups(job, task, worker.node)
-        order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
+        order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
         order.is_intermediate = self._is_intermediate(job, task)
-        if job.has_numbered_steps:
+        if job.has_numbered_steps or stack is not None:
             leave_layers_remote(job, task, worker, order)
         if job.home and job.has_commands():
             prefer_peers(job, task, worker, order)
@@ -568,7 +577,7 @@ class Dispatcher:
         if _carries_data(order) and weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
-            row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
+            row = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers).to_wire()
         if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
             refer_to_payload(row, task.part, order.payload)
         self._assign.setdefault(worker.node, []).append(row)
@@ -664,6 +673,11 @@ class Dispatcher:
 
     def release_idle(self, job: Job) -> None:
         """Tell nodes of the outputs of a job that nobody needs any more, and pack what has ended."""
+        if job.has_layers:
+            job.free_layers()
+            for index, output, holders in job.layers.dropped:
+                self.release(job, index, output + 1, holders, output)
+            job.layers.dropped = []
         for index in job.released:
             holders = give_up_outputs(job.tasks[index])
             self.release(job, index, job.tasks[index].spec.output_count, holders)
@@ -697,12 +711,12 @@ class Dispatcher:
             rows: list[object] = [list(attempt) for attempt in attempts]
             self._effects.append(Message(node, RETRACT, [rows]))
 
-    def release(self, job: Job, index: int, output_count: int, holders: list[NodeId]) -> None:
-        """Tell the holders of a task's outputs to drop them."""
+    def release(self, job: Job, index: int, output_count: int, holders: list[NodeId], first: int = 0) -> None:
+        """Tell the holders of a task's outputs to drop them, from the `first` on."""
         for node in holders:
             if node in self.workers:
                 rows = self._release.setdefault(node, [])
-                for output in range(output_count):
+                for output in range(first, output_count):
                     rows.append([job.job, index, output])
 
     def steal(self, now: float) -> bool:

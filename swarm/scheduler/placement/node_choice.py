@@ -14,7 +14,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_graph import is_available, producers_of
+from swarm.scheduler.jobs.task_graph import is_available, own_inputs, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, FAILED, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
 from swarm.scheduler.placement.left_out import program_of
@@ -207,7 +207,7 @@ def out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]
     found: list[Task] = []
     if not (worker.copies_nothing or worker.cut_from):
         return found
-    inputs = leaf_inputs(job, task)
+    inputs = leaf_inputs(job, task) + task.spec.inputs[len(task.spec.inputs) - 2 * task.layer_count :]
     if task.spec.function >= 0:
         inputs = [*inputs, task.spec.function, 0]
     for position in range(0, len(inputs), 2):
@@ -303,20 +303,27 @@ def make_assignment(
     node: NodeId,
     is_lent: bool = False,
     saved: TaskCheckpoint | None = None,
+    stack: InputRef | None = None,
+    layers: list[int] | None = None,
 ) -> Assignment:
     """Return the order to run an attempt on a node; small inputs the node lacks ride along.
 
-    The node is noted as a holder of those. A task whose memory `is_lent` reserves none.
+    The node is noted as a holder of those. A task whose memory `is_lent` reserves none. `stack` and
+    `layers` are the result of `Layers.for_order`.
     """
     spec = task.spec
     function = None
     if spec.function >= 0:
         function = _refer(job.tasks[spec.function], 0, node)
     inputs: list[InputRef] = []
-    for position in range(0, len(spec.inputs), 2):
-        inputs.append(_refer(job.tasks[spec.inputs[position]], spec.inputs[position + 1], node))
+    own = own_inputs(task)
+    named = own + layers if layers else own
+    for position in range(0, len(named), 2):
+        inputs.append(_refer(job.tasks[named[position]], named[position + 1], node))
     for ref in inputs:
         _note_copy(job, ref, node)
+    if stack is not None:
+        inputs.insert(len(own) // 2, stack)
     if function is not None:
         _note_copy(job, function, node)
     options = spec.options

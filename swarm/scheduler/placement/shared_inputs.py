@@ -55,7 +55,11 @@ def leave_layers_remote(job: Job, task: Task, worker: Worker, order: Assignment)
     if worker.cut_from or worker.failing:
         return
     for position, ref in enumerate(order.inputs):
-        if worker.node not in ref.holders and _remote_bytes(task, job.tasks[ref.task], ref.output):
+        if (
+            ref.output < GATHERED
+            and worker.node not in ref.holders
+            and _remote_bytes(task, job.tasks[ref.task], ref.output)
+        ):
             data = pack([ref.size, job.job, ref.task, ref.output, ref.digest, ref.holders])
             order.inputs[position] = InputRef(
                 ref.task, GATHERED + ref.output, ref.digest, len(data), ENCODING_REMOTE_LAYER, data, []

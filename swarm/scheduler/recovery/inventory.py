@@ -15,6 +15,7 @@ from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body, body_of, list_of
 from swarm.wire.facts import REUSED
 from swarm.wire.messages import RECORD_OFFER
+from swarm.wire.stacks import is_freed
 
 AHEAD_S: Final = 1.0
 """By so much an attempt has to be ahead of another one for that to be cancelled."""
@@ -195,7 +196,9 @@ def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher, is_doubted: bool, 
         return False
     outputs = task.outputs
     is_same = outputs is not None and row.output < len(outputs) and outputs[row.output].digest == row.digest
-    if is_same and task.is_released and (row.node in task.holders or (is_doubted and _is_spare(job, task))):
+    if outputs is not None and row.output < len(outputs) and is_freed(outputs[row.output]):
+        job.layers.dropped.append((row.task, row.output, [row.node]))
+    elif is_same and task.is_released and (row.node in task.holders or (is_doubted and _is_spare(job, task))):
         task.note_copy(row.node, row.output)
         job.released.append(task.index)  # the next pass decides whether it stays
     elif outputs is None or task.is_released:

@@ -188,7 +188,9 @@ class Results(Owner):
         task = None if job is None else job.tasks.get(entry.key[1])
         if job is None or task is None or not _is_stored(task) or not _has_refs(task, entry.refs):
             return False
-        entry.wanted, entry.most = self._wanted(job, task), self._most(task)
+        entry.wanted = self._wanted(job, task)
+        # Any later step may open a layer that its node was given before.
+        entry.most = 0 if job.has_layers and job.has_unfinished() else self._most(task)
         entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
         copy_at = math.inf if entry.wanted else entry.tracked_at + self._copy_delay_s(job, task)
@@ -263,6 +265,7 @@ class Results(Owner):
             if task.holders.pop(holder, False):
                 task.holders[holder] = True  # others are tried first
             return
+        job.layers.forget_shown()
         if task.drop_node(holder):
             job.revive_if_lost(task)
 

@@ -13,7 +13,6 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import ACCEPT, COMPARE, NO_AGREEMENT, RUN, TOO_MANY_ERRORS, Step, Tally, Vote
-from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import without_failed_builds
@@ -192,7 +191,7 @@ class Validator(Part):
         if task.waiting_count:
             tally.step = None
             return None
-        inputs = expected_inputs_digest(job.tasks, task)
+        inputs = job.expected_digest(task)
         return None if inputs is None else tally.next_step(inputs, self._config.node_faults_max)
 
     # Runs

@@ -29,5 +29,8 @@ def index_of(changes: Iterable[Change]) -> Entries:
             index[name] = layer_views.FOLDER
         else:
             kind = layer_views.TAIL if change.kind in TAILS else _KINDS.get(change.kind, layer_views.FILE)
-            index[name] = kind + change.digest + digest_of(b"%d %d" % (change.mode, change.mtime_ns))[:4]
+            entry = kind + change.digest + digest_of(b"%d %d" % (change.mode, change.mtime_ns))[:4]
+            if change.kind in TAILS and name in index:  # an earlier command of its batch has changed it too
+                entry = index[name][:1] + digest_of(index[name] + entry)
+            index[name] = entry
     return index

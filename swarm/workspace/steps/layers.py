@@ -10,6 +10,7 @@ from __future__ import annotations
 import io
 import os
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from pathlib import Path
@@ -96,16 +97,28 @@ def _opened(source: Source) -> IO[bytes]:
     return io.BytesIO(source) if isinstance(source, bytes) else source.open("rb")
 
 
-def packed_layer(changes: Iterable[Change]) -> Iterator[bytes]:
-    """Yield the bytes of a layer."""
-    rows, offset = [], 0
+def packed_layer(changes: Iterable[Change], start: int = 0, first: Change | None = None) -> Iterator[bytes]:
+    """Yield the bytes of a layer behind `start` others, which are the content of any change `first`."""
+    rows, offset = [], start
     for one in changes:
-        yield from one.pieces()
-        rows.append((*one[:-2], offset))
-        offset += one.size
-    if rows:
+        rows.append((*one[:-2], 0 if one is first else offset))
+        if one is not first:
+            yield from one.pieces()
+            offset += one.size
+    if rows or start:
         index = msgpack.packb(rows, unicode_errors="surrogatepass")
         yield index + len(index).to_bytes(8, "little")
+
+
+def bulk_among(changes: list[Change]) -> set[str]:
+    """Return the names of a layer's largest files, which leave a quarter of its bytes at most."""
+    sizes = Counter[str]()
+    for change in changes:
+        sizes[change.name] += change.size
+    smallest = max(sizes.values(), default=0) // 4
+    if 4 * sum([size for size in sizes.values() if size <= smallest]) > sizes.total():
+        smallest = 0
+    return {name for name, size in sizes.items() if size > smallest}
 
 
 def layer_untrusted(source: Source) -> list[Change]:
@@ -130,13 +143,13 @@ def layer_untrusted(source: Source) -> list[Change]:
     return changes
 
 
-def stacked(layers: Iterable[list[Change]]) -> list[Change]:
+def stacked(layers: Iterable[list[Change]], first: int = 0) -> list[Change]:
     """Return the changes of some layers, ordered by the positions of those instead of by their steps.
 
     So the layer of a function needs no number, and is valid in any job.
     """
     found = []
-    for position, changes in enumerate(layers):
+    for position, changes in enumerate(layers, first):
         ranks = {order: rank for rank, order in enumerate(sorted({change.order for change in changes}))}
         found += [change._replace(order=(position, ranks[change.order])) for change in changes]
     return found

@@ -5,10 +5,10 @@ from __future__ import annotations
 import functools
 import itertools
 import os
-import posixpath
 import stat
 import time
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, cast, final
 
@@ -16,6 +16,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.layout import is_within, steps_to
 from swarm.wire.facts import digest_of
+from swarm.wire.layer_views import Entries, Watched
+from swarm.wire.messages import ENCODING_REMOTE_LAYER
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, Seen, version_of
@@ -34,6 +36,7 @@ from swarm.workspace.steps.layers import (
 )
 from swarm.workspace.steps.listings import Listings
 from swarm.workspace.steps.records import StepRecord
+from swarm.workspace.steps.shown_layers import Given, NodeLayers, ShownLayers
 from swarm.workspace.steps.wildcards import matching
 
 if TYPE_CHECKING:
@@ -54,60 +57,96 @@ class Overlay:
 
     Args:
         open_remote: opens a layer that other nodes have, given its digest and description.
+        node: see there.
     """
 
     def __init__(
-        self, tree: Tree, manifest: Manifest, open_remote: Callable[[bytes, bytes], IO[bytes]]
+        self,
+        tree: Tree,
+        manifest: Manifest,
+        open_remote: Callable[[bytes, bytes], IO[bytes]],
+        node: NodeLayers,
     ) -> None:
         self._tree, self._content, self._base = tree, tree.content, manifest.entries
+        tree.content = cast("ContentCache", self)
         self._layout = manifest.header.layout
-        self._digests, self._open_remote = [b""], open_remote
+        self._open_remote = open_remote
         self._given: Change | None = None
         self._matches: dict[tuple[str, ...], list[str]] = {}
         self._inherited: dict[str, list[Change]] = {}
         self._notes: dict[str, Change] = {}
+        self._linked: set[str] = set()  # the names whose notes tell of hard links
+        self._inside = defaultdict[str, set[str]](set)  # of each folder, all that has been inherited
         self.listings = Listings(tree.root)
-        self._read_layer = functools.lru_cache(1024)(self._changes_in)
+        self._layers = ShownLayers(self._changes_in, node)
         # What steps write is newer than the submitted files, whatever this node's clock says.
         self._since_ns = max([time.time_ns() - 3 * 10**9, *[one.mtime_ns for one in self._base.values()]])
         self._until_ns = self._since_ns  # the inherited files are older
 
-    def show(self, given: list[tuple[bytes, Path | bytes, bool]], is_stack: bool = False) -> None:
-        """Bring the tree to the state after some layers; raises as `Tree.update`.
+    def show(self, given: Sequence[tuple[bytes, Path | bytes, int]], is_stack: bool = False) -> int:
+        """Bring the tree to the state after some layers, and return their number; raises as `Tree.update`.
 
         Args:
-            given: the digest and source of each, and whether that only describes a remote one.
+            given: the fields of each `Given`.
             is_stack: whether they are ordered by their positions; see `layers.stacked`.
         """
         self.listings = Listings(self._tree.root)
-        if is_stack and not given and self._tree.entries is self._base:
-            return
-        if self._digests == (digests := [digest_of(ascii(one).encode()) for one in given]):
-            return
-        each = [self._read_layer(*layer) for layer in given]
-        changes = layers.combined(layers.stacked(each) if is_stack else itertools.chain(*each))
-        notes = [changes.pop(name)[-1] for name in list(changes) if changes[name][-1].kind == NOTE]
-        self._notes = {self._layout.tree_name(one.name[:-1]): one for one in notes}
-        self._inherited = {self._layout.tree_name(name): parts for name, parts in changes.items()}
-        entries, self._digests, self._matches = self._base.copy(), [b""], {}
-        for name in sorted(self._inherited):
-            folder, _, last = name.rpartition("/")
-            has_place = (entries.get(folder, Entry(0)).is_folder or name == last) and last not in (
-                "",
-                ".",
-                "..",
-            )
-            if has_place and layers.kind_of(self._inherited[name]) != REMOVED:
-                entries[name] = self._entry_of(name)
-            else:
-                entries.pop(name, None)
-        self._apply_notes(entries)
-        self._tree.update(entries, cast("ContentCache", self))
-        self._digests = digests
-        last_step = max([parts[-1].order[0] for parts in changes.values()], default=-1)
-        self._until_ns = self._start_of(last_step + 1)
+        shown = self._layers
+        shown.follow(list(map(Given._make, given)), not is_stack)
+        if shown.changed:
+            self._change_tree()
+        steps = [len(shown) - 1] if is_stack else [change.order[0] for change in self.inherited()]
+        self._until_ns = self._start_of(max(steps, default=-1) + 1)
         if self._since_ns < (now_ns := time.time_ns()) < self._until_ns:  # what it writes has to be newer
             time.sleep((self._until_ns - now_ns) / 1e9)
+        return len(shown)
+
+    def _change_tree(self) -> None:
+        names = set[str]()
+        for own in self._layers.changed:
+            names.add(name := self._layout.tree_name(own.removesuffix("/")))
+            parts = self._layers.parts_of(own)
+            if not parts:
+                (self._notes if own.endswith("/") else self._inherited).pop(name, None)
+            elif own.endswith("/"):
+                self._notes[name] = parts[-1]
+                self._linked.update([name] if parts[-1].digest else ())
+            else:
+                self._inherited[name] = parts
+                self._inside[name.rpartition("/")[0]].add(name)
+        if not self._linked.isdisjoint(names):
+            names |= self._linked
+        entries: dict[str, Entry | None] = {}
+        for name in sorted(names):
+            self._place(name, entries)
+        self._apply_notes(entries)
+        if self._tree.entries is self._base:
+            self._tree.entries = self._base.copy()
+        self._matches = {}
+        self._tree.change(entries)
+        self._layers.changed.clear()
+
+    def _place(self, name: str, entries: dict[str, Entry | None]) -> None:
+        """Add the new entry of a name, and those of its content if it becomes a folder or ends being one."""
+        folder, _, last = name.rpartition("/")
+        was_folder = self._is_folder(name, entries)
+        if name not in self._inherited:
+            entries[name] = self._base.get(name)
+        elif last in ("", ".", "..") or layers.kind_of(self._inherited[name]) == REMOVED:
+            entries[name] = None
+        else:
+            entries[name] = self._entry_of(name) if name == last or self._is_folder(folder, entries) else None
+        if was_folder != self._is_folder(name, entries):
+            for inner in self._inside[name] - {name}:
+                self._place(inner, entries)
+
+    def _is_folder(self, name: str, entries: dict[str, Entry | None]) -> bool:
+        entry = entries[name] if name in entries else self._tree.entries.get(name)
+        return entry is not None and entry.is_folder
+
+    def view_of(self, watched: Watched) -> Entries:
+        """Return what a task has seen of the layers."""
+        return self._layers.view_of(watched)
 
     def inherited(self) -> list[Change]:
         """Return the changes that are shown."""
@@ -124,28 +163,33 @@ class Overlay:
             finally:
                 self._given = None
 
-    def _apply_notes(self, entries: dict[str, Entry]) -> None:
-        links: dict[bytes, list[str]] = {}
-        for name in self._notes.keys() & entries.keys():
-            if not (note := self._notes[name]).digest and entries[name].is_folder:
-                entries[name] = entries[name]._replace(mtime_ns=self._time_of(note))
+    def _apply_notes(self, entries: dict[str, Entry | None]) -> None:
+        links: dict[bytes, dict[str, Entry]] = {}
+        for name, entry in entries.items():
+            if entry is None or (note := self._notes.get(name)) is None:
+                continue
+            if not note.digest and entry.is_folder:
+                entries[name] = entry._replace(mtime_ns=self._time_of(note))
             elif note.digest and note.order >= self._last_order(name):  # else it was replaced since
-                links.setdefault(note.digest, []).append(name)
-        for digest, names in links.items():
-            inode, mtime_ns = int(digest), min([entries[name].mtime_ns for name in names])
-            entries.update({name: entries[name]._replace(inode=inode, mtime_ns=mtime_ns) for name in names})
+                links.setdefault(note.digest, {})[name] = entry
+        for digest, twins in links.items():
+            inode, mtime_ns = int(digest), min([entry.mtime_ns for entry in twins.values()])
+            entries.update(
+                {name: one._replace(inode=inode, mtime_ns=mtime_ns) for name, one in twins.items()}
+            )
 
     def _last_order(self, name: str) -> tuple[int, int]:
         return self._inherited[name][-1].order if name in self._inherited else (-1, 0)
 
     def _time_of(self, change: Change) -> int:
-        return change.mtime_ns or self._start_of(change.order[0])
+        return change.mtime_ns or self._start_of(self._layers.step_of(change))
 
     def _start_of(self, step: int) -> int:
         return self._since_ns + _STEP_NS * (1 + step)
 
-    def _changes_in(self, digest: bytes, source: Path | bytes, is_remote: bool) -> list[Change]:
-        if not is_remote:
+    def _changes_in(self, given: Given) -> list[Change]:
+        digest, source, encoding = given
+        if encoding != ENCODING_REMOTE_LAYER:
             return layers.layer_untrusted(source)
         place = source if isinstance(source, bytes) else source.read_bytes()
         try:
@@ -209,8 +253,11 @@ class Overlay:
         start, parts = self._parts_of(name)
         if start.size:
             yield from self._content.read(name, self._content.recipe(name))
-        for one in parts:
-            yield from one.pieces()
+        try:
+            for one in parts:
+                yield from one.pieces()
+        except FileNotFoundError:  # which would be taken for the death of the process that opens the file
+            raise OSError(f"this node has evicted the layer with {name!r}") from None
 
     def prefetch(self, names: list[str]) -> None:
         """Fetch the submitted ones among some files."""
@@ -301,28 +348,6 @@ class Overlay:
                 original = (base.data[:DIGEST_SIZE], base.size, base.mtime_ns)
             found.append((one._replace(original=original), (given is None) != (one.kind == REMOVED)))
         return found
-
-    def is_as_seen(self, record: StepRecord, unchanged: Container[str]) -> bool:
-        """Return whether a run would observe the same again, given submitted names that count as before."""
-        twins = self._twins_of(map(self._layout.tree_name, record.changes))
-        if any([self._layout.own_name(name) not in record.seen for name in twins]):
-            return False
-        for name, before in record.seen.items():
-            now = self._seen_at(self._layout.tree_name(name))
-            if before.is_inherited or now.is_inherited:
-                if before[:2] != now[:2]:
-                    return False
-            elif before.version != now.version and name not in unchanged:
-                return False
-        for folder, names in self._listings(set(map(self._layout.tree_name, record.listed))).items():
-            for last in names.keys() ^ record.listed[folder].keys():
-                name = posixpath.normpath(f"{folder}/{last}")
-                is_inherited = (
-                    record.listed[folder].get(last) or self._layout.tree_name(name) in self._inherited
-                )
-                if is_inherited or name not in unchanged:
-                    return False
-        return True
 
     def _twins_of(self, names: Iterable[str]) -> set[str]:
         """Return the hard links that a write at some names may change."""

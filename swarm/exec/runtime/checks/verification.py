@@ -20,8 +20,9 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object
 from swarm.wire.codec import unpack_body_untrusted
 from swarm.wire.facts import WORK_REFUSED, Failure, digest_of, digest_of_file
-from swarm.wire.messages import ENCODING_LAYER, ERROR_NODE, KIND_COMPARISON
+from swarm.wire.messages import ERROR_NODE, KIND_COMPARISON
 from swarm.wire.signed_work import Content, signature_untrusted, statement
+from swarm.wire.stacks import OF_STACKS
 
 _FILES_MAX: Final = 256
 
@@ -59,9 +60,7 @@ class Verifier:
             inputs = inputs[2 * output_count :]  # those in front are the two results
             proof, submitted = signature.of_comparison, submitted if attempt.environment else b""
         # The leader appends the layers of a task's ancestors. Like their results, these are not signed.
-        if not all(submitted) and all(
-            [given.encoding == ENCODING_LAYER for given in inputs[len(submitted) :]]
-        ):
+        if not all(submitted) and all([given.encoding in OF_STACKS for given in inputs[len(submitted) :]]):
             inputs = inputs[: len(submitted)]
         if len(submitted) != len(inputs):
             raise InvalidSignature

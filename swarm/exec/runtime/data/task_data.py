@@ -219,6 +219,16 @@ class OutputWriter:
             self._give_up(temporary, error)
         return Output(digest, size, encoding, None)
 
+    def keep_behind(self, index: int, encoding: int, path: Path, pieces: Iterable[bytes]) -> Output:
+        """Do :meth:`keep_file` with a file to which some pieces are appended first."""
+        try:
+            path.chmod(0o600)
+            with path.open("ab") as file:
+                file.writelines(pieces)
+        except OSError as error:
+            self._give_up(path, error)
+        return self.keep_file(index, encoding, path)
+
     def path_of(self, index: int) -> Path:
         """Return where output `index` is, unless it is inline."""
         return self._store / f"{self._stem}.{index}"

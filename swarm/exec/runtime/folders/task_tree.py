@@ -84,7 +84,7 @@ class TaskTree(TaskFolder):
         link, watcher: the process that keeps the tree, and its methods.
         is_newer: whether the tree has another version than the last task was submitted with.
         left: of the last plain call or program, until its client or its layer has that.
-        layers: those that :meth:`show` has put on it.
+        layers, height: the inputs that :meth:`show` has put on it, and how many layers they stand for.
         held: as in `Gathered`.
         unrelocated, notes: as in `Writes`, of the files that were gathered last.
         only_job: how the stems of a job's tasks begin, if it cannot be traced, keeps a file open or was
@@ -127,6 +127,7 @@ class TaskTree(TaskFolder):
         self.left: Left | None = None
         self.passes_files: Final = passes_files
         self.layers: list[TaskInput] = []
+        self.height = 0
         self.held: dict[str, bool] = {}
         self._needs_showing = self._is_marked = False
         self._mark: CallMark | None = None
@@ -209,7 +210,8 @@ class TaskTree(TaskFolder):
         """Put the layers of an attempt on the workspace, the lowest first."""
         if layers or self._needs_showing:
             self._needs_showing = True
-            self.watcher.files.overlay.show([(layer.digest, layer.source(), False) for layer in layers], True)
+            given = [(layer.digest, layer.source(), layer.encoding) for layer in layers]
+            self.height = self.watcher.files.overlay.show(given, True)
             importlib.invalidate_caches()
             self.layers = layers
             self._needs_showing = bool(layers)

@@ -41,8 +41,6 @@ from swarm.wire.layer_views import LINK, Entries, encoded
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace.observations import Observations
 from swarm.workspace.paths import scratch_of
-from swarm.workspace.steps.indexes import index_of
-from swarm.workspace.steps.layers import layer_untrusted
 
 _CACHED: Final = type(functools.cache(len))
 _OF_PYTHON: Final = ("__spec__", "__warningregistry__")
@@ -194,7 +192,7 @@ class CallRecords:
 
     def _remember(self, own: TaskRecord) -> None:
         """Let all later calls depend on what one has used."""
-        shown = watched_by(own).view_of(self._indexes())
+        shown = self._view_of(own)
         versions = {
             name: INHERITED if encoded(name) in shown else version
             for name, version in own.versions.items()
@@ -206,7 +204,7 @@ class CallRecords:
 
     def _completed(self, record: TaskRecord, has_layers: bool = True) -> bytes:
         """Return the bytes of a record, with what its call has seen of the layers, and all imports."""
-        inherited = watched_by(record).view_of(self._indexes()) if has_layers else {}
+        inherited = self._view_of(record) if has_layers else {}
         for link in [name for name, entry in inherited.items() if entry[:1] == LINK]:
             if any([is_within(name, link.decode(errors="surrogatepass")) for name in record.versions]):
                 record = record._replace(obstacle="they follow a link that a task has made")
@@ -222,9 +220,8 @@ class CallRecords:
             return _NOTHING._replace(obstacle="they use too many files").packed()
         return packed
 
-    def _indexes(self) -> list[Entries]:
-        layers = self._tree.layers
-        return [self._tree.untraced(_index_in, layer.digest, layer.source()) for layer in layers]
+    def _view_of(self, record: TaskRecord) -> Entries:
+        return self._tree.watcher.files.overlay.view_of(watched_by(record)) if self._tree.layers else {}
 
     def _note_imports(self) -> None:
         if self._imports == (now := _imports_now()):
@@ -288,11 +285,6 @@ def _imports_now() -> object:
 
 def _user_variables() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("SWARM_")}
-
-
-@functools.lru_cache(1024)
-def _index_in(_digest: bytes, source: Path | bytes) -> Entries:
-    return index_of(layer_untrusted(source))
 
 
 def _without(own: TaskRecord, names: set[str]) -> TaskRecord:

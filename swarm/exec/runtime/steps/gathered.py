@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import stat
 from collections.abc import Iterator, Mapping
@@ -16,9 +17,10 @@ from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
 from swarm.trees.walk import walk
+from swarm.wire.codec import pack
 from swarm.wire.facts import Output
-from swarm.wire.layer_views import INDEX_BYTES_MAX, packed_index
-from swarm.wire.messages import ENCODING_LAYER, ENCODING_STEP
+from swarm.wire.layer_views import INDEX_BYTES_MAX, encoded, packed_index
+from swarm.wire.messages import ENCODING_LAYER, ENCODING_STEP, INLINE_SIZE_MAX
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, Change
@@ -77,7 +79,7 @@ def placed_changes(
     for change in made:
         if change.kind != FOLDER and is_within(tree.header.layout.tree_name(change.name), ".."):
             raise written_outside(change.name)
-    position = (len(tree.layers), record.order[1]) if record.is_stacked else record.order
+    position = (tree.height, record.order[1]) if record.is_stacked else record.order
     made = _with_notes(tree, made, position, began, order.is_compared)
     return tree.watcher.files.overlay.placed([change._replace(order=record.order) for change in made], False)
 
@@ -93,12 +95,28 @@ def stored_outputs(
 ) -> list[Output]:
     """Return the layer and the records of a task, as the outputs behind its own; raises AttemptFailed."""
     writer = OutputWriter(store, attempt.stem)
-    last = writer.keep(attempt.output_count + 1, ENCODING_STEP, packed_records(records))
-    layer = writer.keep_stream(attempt.output_count, ENCODING_LAYER, layers.packed_layer(changes), False)
     index = packed_index(index_of(changes))
-    if len(index) <= INDEX_BYTES_MAX:
-        layer = Output(layer.digest, layer.size, layer.encoding, layer.data, (), index)
-    return [layer, last]
+    has_index = len(index) <= INDEX_BYTES_MAX
+    is_large = sum([change.size for change in changes]) > INLINE_SIZE_MAX
+    bulk = layers.bulk_among(changes) if is_large and has_index else set()
+    packed = packed_records(records)
+    rest = layers.packed_layer([one for one in changes if one.name not in bulk], len(packed)) if bulk else ()
+    last = writer.keep_stream(attempt.output_count + 1, ENCODING_STEP, itertools.chain([packed], rest), False)
+    first = max(changes, key=lambda change: change.size) if is_large else None
+    if first is not None and isinstance(first.source, Path):  # it becomes the layer, and needs no second copy
+        layer = writer.keep_behind(
+            attempt.output_count,
+            ENCODING_LAYER,
+            first.source,
+            layers.packed_layer(changes, first.size, first),
+        )
+    else:
+        layer = writer.keep_stream(attempt.output_count, ENCODING_LAYER, layers.packed_layer(changes), False)
+    names = pack(sorted(map(encoded, bulk))) if bulk else b""
+    return [
+        Output(layer.digest, layer.size, layer.encoding, layer.data, (), index if has_index else b""),
+        Output(last.digest, last.size, last.encoding, last.data, (), names),
+    ]
 
 
 def _with_notes(

@@ -14,19 +14,19 @@ from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
 from swarm.wire.facts import MISSING_EDGE, Failure, Output
-from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW, ENCODING_REMOTE_LAYER, ERROR_TASK
+from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW, ERROR_TASK
 from swarm.workspace.steps.edges import missing_edges
 from swarm.workspace.steps.layers import TAIL, combined, layer_untrusted, packed_layer
 from swarm.workspace.steps.records import StepRecord, step_records_untrusted
 
 
-def take_layers(order: StepOrder, inputs: list[TaskInput]) -> list[tuple[bytes, Path | bytes, bool]]:
+def take_layers(order: StepOrder, inputs: list[TaskInput]) -> list[tuple[bytes, Path | bytes, int]]:
     """Remove the last inputs of a step, and return its layers as `Overlay.show` takes them."""
     start = len(inputs) - order.has_earlier_runs - order.layer_count
     # All batches of a fan-out have to match the same items.
     layers = inputs[start : start + order.layer_count - (order.sibling_count if order.batches else 0)]
     del inputs[start:]
-    return [(layer.digest, layer.source(), layer.encoding == ENCODING_REMOTE_LAYER) for layer in layers]
+    return [(layer.digest, layer.source(), layer.encoding) for layer in layers]
 
 
 def refuse_second_change(record: StepRecord) -> None:

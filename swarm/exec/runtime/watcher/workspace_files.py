@@ -80,9 +80,13 @@ class WorkspaceFiles:
     @property
     def overlay(self) -> Overlay:
         """Shows the files of a step's ancestors in the tree."""
-        from swarm.workspace.steps.overlay import Overlay  # only graphs need it
+        if self.steps is None:
+            from swarm.exec.runtime.watcher.node_layers import LayerFiles  # only graphs need these
+            from swarm.workspace.steps.overlay import Overlay
 
-        self.steps = self.steps or Overlay(self.tree, self.manifest, self._open_layer)
+            folder = self._shared / f"files-layers-{self.job}"
+            layers = LayerFiles(folder, self._store, partial(self._reserve, self.job, folder / "layer"))
+            self.steps = Overlay(self.tree, self.manifest, self._open_layer, layers)
         return self.steps
 
     def load(

@@ -120,6 +120,8 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
         if task is not None:
             _restore(task, fields)
             job.has_layers |= has_step_outputs(task.outputs or []) and not job.has_numbered_steps
+            if job.has_layers:
+                job.layers.add(task.index, 0, task.outputs or [])
         job.tasks.repack(mark)
         yield 1
 
