@@ -34,9 +34,6 @@ class ResultWriter:
         keep_after: files that have changed after this `time.time` are neither replaced nor deleted.
         before_change: is called with an existing file that may be about to change.
         sources: what the files come from, in the plural.
-
-    Attributes:
-        contested: as that of `TreeWriter`.
     """
 
     def __init__(
@@ -53,7 +50,6 @@ class ResultWriter:
         self._linked: set[tuple[int, int, int]] = set()
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
-        self.contested: Final = self._writer.contested
         self._extended: dict[str, object] = {}
         self._repeating: set[Path] = set()
         self._caches: set[str] = set()
@@ -65,7 +61,6 @@ class ResultWriter:
         key: str,
         *,
         deletes: bool = True,
-        is_output: Callable[[str], bool] = lambda _name: False,
         is_forced: Callable[[str], bool] = lambda _name: False,
         keep: Callable[[Path], object] | None = None,
     ) -> list[Path]:
@@ -78,7 +73,6 @@ class ResultWriter:
             label: names the task after a conflict.
             key: identifies the task among those of all jobs.
             deletes: whether to delete what the task has deleted.
-            is_output: whether a name also replaces an unchanged file that was saved as an output.
             is_forced: whether a name replaces any file but that of another task.
             keep: is called with each file before it is deleted, or replaced by other content.
 
@@ -101,9 +95,7 @@ class ResultWriter:
                         name, entry.status.st_mode & 0o777 or 0o777, originals.get(name) == NEW_MODE
                     )
                 else:
-                    saved.append(
-                        self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name))
-                    )
+                    saved.append(self._put(entry, label, key, originals.get(name), is_forced(name)))
             except OSError as error:
                 errors.append(naming(error, self._root / name))
 
@@ -143,12 +135,10 @@ class ResultWriter:
                 self._caches.add(name)
         return [one for one in entries if not one.name.startswith(tuple(spare))]
 
-    def _put(
-        self, entry: Entry, label: str, key: str, original: Original | None, is_output: bool, is_forced: bool
-    ) -> Path:
+    def _put(self, entry: Entry, label: str, key: str, original: Original | None, is_forced: bool) -> Path:
         """Move a task's file or link into the folder, or add what the task appended; return where it is."""
         name, path, target = entry.name, entry.path, self._writer.place(entry.name)
-        subject = os.path.realpath(target) if is_output or original else ""
+        subject = os.path.realpath(target) if original else ""
         if target.is_file():
             self._before_change(target)
         appends = ""
@@ -158,7 +148,7 @@ class ResultWriter:
         if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
             may_append = appends in self._extended or not is_forced
-            if may_append and self._append(path, target, appends, key, original, not is_output):
+            if may_append and self._append(path, target, appends, key, original):
                 _merge_mode(target, entry.status.st_mode, original)
                 return target
 
@@ -167,7 +157,7 @@ class ResultWriter:
                 return NOT_SENT * (not is_forced or self._is_edited(place))
             if self._is_edited(place):
                 return EDITED
-            if is_forced or (is_output and self._log.has(subject, str(version_at(place)))):
+            if is_forced:
                 return ""
             return NOT_SENT if original is None else EDITED * (not original.is_at(place))
 
@@ -177,8 +167,6 @@ class ResultWriter:
             # A task in a workspace had the file's mode. It may restrict that, or make the file executable.
             with contextlib.suppress(OSError):  # FAT has no modes
                 target.chmod(mode & (target.stat().st_mode | 0o111) & 0o777)
-        if saved == target and is_output:
-            self._log.add(subject, str(version_at(target)), is_only=True)
         if appends and version_at(target) != before:
             self._log.add(appends, key, is_only=True)
             self._extended[appends] = version_at(target)
@@ -227,11 +215,9 @@ class ResultWriter:
             self._linked.add(version)
         return is_edited
 
-    def _append(
-        self, path: Path, target: Path, subject: str, key: str, original: Original, may_create: bool
-    ) -> bool:
+    def _append(self, path: Path, target: Path, subject: str, key: str, original: Original) -> bool:
         """Add a task's part to a file that is the original, with or without the parts of other tasks."""
-        if may_create and not original.size and _create(path, target):
+        if not original.size and _create(path, target):
             self._log.add(subject, key, is_only=True)
             return True
         if not target.is_file() or path.is_symlink() or not os.access(target, os.W_OK):

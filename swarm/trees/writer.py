@@ -39,9 +39,6 @@ class TreeWriter:
         guard: is asked about files that this writer has not written. Without one, all files are replaced.
         say: takes a line about a conflict or a changed name. Without it, names must suit the disk.
         sources: what the files come from, in the plural.
-
-    Attributes:
-        contested: the files of which several sources have given different versions.
     """
 
     def __init__(
@@ -55,7 +52,6 @@ class TreeWriter:
         self._names = LocalNames(say)
         self._written: dict[Path, Hashable] = {}
         self._conflict_count = 0
-        self.contested: Final[set[Path]] = set()
 
     def place(self, name: str) -> Path:
         """Return where a name belongs; nothing is created."""
@@ -127,8 +123,6 @@ class TreeWriter:
             if error.errno != errno.EXDEV:
                 raise
             _copy_whole(path, target)
-        if reason and wanted in self._written:
-            self.contested.add(wanted)
         self._written[target] = source
         self._conflict_count += bool(reason)
         if reason and self._say and self._conflict_count <= CONFLICTS_SHOWN_MAX:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias, final
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.hard_links import try_link
 from swarm.trees.originals import Original, digest_and_size
+from swarm.wire.facts import digest_of
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.folder_orders import FolderOrders
 from swarm.workspace.inotify import FolderEvents
@@ -201,11 +202,11 @@ class Tree:
             return ""
         return name
 
-    def fill(self, path: str, status: os.stat_result) -> None:
-        """Give the placeholder at a path its content; what was appended to it stays."""
+    def fill(self, path: str, status: os.stat_result, data: bytes = b"") -> None:
+        """Give the placeholder at a path its content, which may be at hand; what was appended to it stays."""
         name = self.placeholders[status.st_ino]
-        recipe = self.content.recipe(name)
-        chunks = self.content.read(name, recipe)
+        recipe = digest_of(data) if data else self.content.recipe(name)
+        chunks = iter([data]) if data else self.content.read(name, recipe)
         first = next(chunks)
         try:
             with _opened(path, status) as descriptor, open(descriptor, "r+b", closefd=False) as file:

@@ -581,8 +581,8 @@ def test_a_map_gets_its_inputs_as_they_were_typed(flags):
 
 
 @pytest.mark.parametrize(("end", "name"), [("", "/dev/stdout"), ("> list", "list")])
-def test_the_temporary_folder_of_a_plain_map_is_an_error_in_its_results(end, name):
-    words = ["data/a.txt", "--", "sh", "-c", f"realpath {{}} {end}"]
+def test_the_temporary_folder_of_a_map_without_the_workspace_is_an_error_in_its_results(end, name):
+    words = ["--no-workspace", "data/a.txt", "--", "sh", "-c", f"realpath {{}} {end}"]
     assert run("map", "--json", *words, code=1)["unrelocated"] == [name]
     assert "--workspace" in run("map", *words, code=1).stderr
     run("map", "--allow-missing", *words)

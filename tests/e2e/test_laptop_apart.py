@@ -126,17 +126,17 @@ def like_a_loop(laptop, top, items, script, *flags):
 @pytest.mark.parametrize("flags", [(), ("--detach",), ("--quorum", "2")])
 def test_a_map_uses_inputs_outside_its_folder_where_they_are(laptop, monkeypatch, flags):
     top = laptop.project
-    write({"work/own": "0", "data/a": "1", "data/.b": "2", "data/in/c": "3", "d": "4", "far/set/e": "5"})
+    write({"code/own": "0", "data/a": "1", "data/.b": "2", "data/in/c": "3", "d": "4", "far/set/e": "5"})
     Path("link").symlink_to("far")
-    monkeypatch.chdir("work")
-    items = [f"{top}/work/own", f"{top}/data/a", "../data/.b", "../data/in/c", "../d", "../link/set/e"]
+    monkeypatch.chdir("code")
+    items = [f"{top}/code/own", f"{top}/data/a", "../data/.b", "../data/in/c", "../d", "../link/set/e"]
     like_a_loop(laptop, top, items, 'wc -c "$0"; cp "$0" "$0.copy"; echo more >> "$0"', *flags)
     (top / "link").unlink()
 
 
 def test_a_detached_map_takes_along_only_the_outside_files_that_it_names(laptop, monkeypatch):
-    write({"work/own": "", "data/a.txt": "1", "data/a.json": "2", "data/diary": "3"})
-    monkeypatch.chdir("work")
+    write({"code/own": "", "data/a.txt": "1", "data/a.json": "2", "data/diary": "3"})
+    monkeypatch.chdir("code")
     words = ("--detach", "../data/a.txt", "--", "cat", "{}", "{.}.json")
     files = json.loads(laptop.run("map", "--dry-run", "--json", *words)[0])["files"]
     assert files["sent"] == ["../data/a.json", "../data/a.txt"]

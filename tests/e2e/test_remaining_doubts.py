@@ -128,7 +128,7 @@ def test_tasks_of_a_map_may_share_what_makes_no_difference_to_them(laptop):
     common = "mkdir -p out; [ -e cache ] || echo 1 > cache; echo row >> log"
     tasks = [
         f"{common}; echo 1 | tee same gone; rm gone; cp a.txt tmp; cat tmp > out/1",
-        f"{common}; test -e gone; cp same tmp; cat tmp *.txt > out/2",
+        f"{common}; test -e gone; cp same tmp; cat tmp [a].txt > out/2; ls [a] 2>&- ; true",
         f"{common}; test -e tmp; {sys.executable} globs.py > tmp; cat tmp > out/3",
     ]
     assert map_of(laptop, tasks)[0] == []

@@ -230,7 +230,7 @@ def test_a_map_appends_each_row_once(project):
     assert sorted((project.folder / "rows").read_text().split()) == ["a1", "b2", "head"]
 
 
-def test_a_map_without_the_workspace_keeps_its_piped_list(project):
+def test_a_map_keeps_its_piped_list(project):
     project.write({"a": "1" * 9000, "b": "1", "c": "bad"})
     (project.folder / "out").mkdir()
     script = f"grep -qv bad $1 && cp $1 $2 && echo $1 {TOKEN}"
@@ -241,6 +241,56 @@ def test_a_map_without_the_workspace_keeps_its_piped_list(project):
     second = project.run("retry", "--update", first.job)
     assert (list(second.tokens()), second.reused_from(first)) == (["a", "b", "c"], {"a"}), second.err
     assert (project.folder / "out/b.copy").read_text() == "2"
+
+
+@pytest.mark.gate
+def test_a_map_reuses_results_if_asked_and_a_dry_run_says_what_would_run(project):
+    project.write({"a": "1", "b": "2", "c": "3"})
+    words = ("--unchecked", "a", "b", "c", "--", "sh", "-c", f"cat $0 > $0.out; echo $0 {TOKEN}", "{}")
+    first = project.run("map", "--reuse", *words)
+    project.write({"b": "4"})
+    (project.folder / "a.out").unlink()
+    planned = project.run("map", "--rerun", "c*", "--dry-run", *words)
+    reasons = [
+        "These run, because 'b' has changed:",
+        "  b",
+        "These run, because you asked to rerun them:",
+        "  c",
+    ]
+    assert (planned.out.splitlines(), (project.folder / "a.out").exists()) == (reasons, False)
+    second = project.run("map", "--reuse", *words)
+    assert second.reused_from(first) == {"a", "c"}, second.err
+    assert [(project.folder / f"{name}.out").read_text() for name in "abc"] == ["1", "4", "3"]
+    project.write({"c.out": "edited"})
+    third = project.run("map", "--reuse", *words)
+    assert (third.reused_from(second), (project.folder / "c.out").read_text()) == ({"a", "b"}, "3")
+    assert project.run("retry", "--update", third.job, "--rerun", "a").reused_from(third) == {"b", "c"}
+    assert not project.run("map", *words).reused_from(third)
+
+
+def test_under_reuse_a_task_that_edits_or_appends_runs_again_as_in_a_loop(project):
+    project.write({"edited": "a", "log": ""})
+    for _ in range(2):
+        project.run(
+            "map", "--reuse", "--", "sh", "-c", "{}", ":::", "sed -i s/a/aa/ edited", "echo row >> log"
+        )
+    assert [(project.folder / name).read_text() for name in ("edited", "log")] == ["aaa", "row\nrow\n"]
+
+
+def test_a_map_with_an_outside_input_runs_again_when_a_missed_file_appears(project, tmp_path):
+    (item := tmp_path / "item").write_text("1")
+    words = ("map", "--reuse", "--unchecked", str(item), "--", "sh", "-c", f"echo a $(cat $0 extra) {TOKEN}")
+    first = project.run(*words)
+    assert project.run(*words).reused_from(first) == {"a"}
+    project.write({"extra": "2"})
+    assert project.run(*words).tokens()["a"][:2] == ["1", "2"]
+
+
+def test_an_untraced_task_does_not_change_its_input_twice(project):
+    project.write({"a": "a"})
+    first = project.run("map", "--env", "SWARM_WATCH_OPENS=0", "a", "--", "sed", "-i", "s/a/aa/")
+    assert "'a'" in project.run("retry", "--update", first.job, code=1).err
+    assert (project.folder / "a").read_text() == "aa"
 
 
 def test_an_edit_of_a_file_that_no_item_names_is_not_applied_twice(project):

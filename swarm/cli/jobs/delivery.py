@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import math
-import shlex
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
@@ -31,7 +30,7 @@ from swarm.client.management.results import (
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
 from swarm.trees.originals import UNRELOCATED
-from swarm.trees.walk import is_in_any, listed
+from swarm.trees.walk import listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -59,9 +58,7 @@ class Delivery:
         submitted: index -> the key and the output names of the tasks that this command submitted.
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
-        folders: relative paths of folders here that get what tasks write into their own of that path.
-        outputs: paths that replace earlier results, a folder's with a final slash; by default `folders`.
-        was_sent, before_change: as for `ResultTree`.
+        before_change: as for `ResultTree`.
         origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
@@ -79,9 +76,6 @@ class Delivery:
     submitted: Mapping[int, tuple[str, tuple[str, ...]]] = field(default_factory=dict)
     is_tree: bool = False
     default: Path | None = None
-    folders: Collection[str] = ()
-    outputs: Collection[str] | None = None
-    was_sent: Callable[[str, str, Path], bool] = lambda *_: False
     before_change: Callable[[Path], object] = lambda _path: None
     origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
@@ -98,7 +92,6 @@ class Delivery:
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
     _tree: ResultTree | None = None
-    _named: ResultTree | None = None
     _done_count: int = 0
     _look_at: float = field(default_factory=lambda: time.monotonic() + PAUSE_MIN_S)
 
@@ -120,6 +113,8 @@ class Delivery:
         is_due = (has_news or has_paused) if is_awaited else (has_news and has_paused)
         if not is_last and (not is_due or job.is_finished()):
             return
+        if job.table.bare and self.is_tree and not (job.table.bare.have_files or is_awaited or self.output):
+            return  # the tasks of this map have only printed
         self._done_count, pause_s = done, PAUSE_MIN_S
         with contextlib.suppress(SwarmError, TimeoutError):
             tasks = list_results(opened, job.job, say=complain)[1]
@@ -129,9 +124,7 @@ class Delivery:
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 self._step_results(opened).fetch_ahead(steps)  # they are saved once their edges are checked
                 self.deliver_steps(opened, job.job, "", tasks if is_last else ())
-            for listed in (
-                self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
-            ):
+            for listed in self._fetched_ahead(opened, tasks) if self.save or self.output else ():
                 # Until its job ends, a snapshot may give way to that of another attempt.
                 if self._is_to_save(listed) and (is_last or not listed[0].pieces):
                     self._save([result.fetched(opened, is_lazy=True) for result in listed])
@@ -149,7 +142,7 @@ class Delivery:
 
     def expect(self, tasks: Iterable[list[Result]]) -> None:
         """Choose the default folder if these tasks have created files that have no other place."""
-        if not self.folders and any(map(_has_files, tasks)):
+        if any(map(_has_files, tasks)):
             self._use_default()
 
     def _step_results(self, opened: Mesh) -> StepResults:
@@ -181,7 +174,7 @@ class Delivery:
             origins = self.origins or steps[0].origins
             # Its own folder may have files of an earlier try, and edits there are known by their versions.
             is_own = str(self.save.resolve()) in origins
-            tree = ResultTree(self.save, (), math.inf if is_own else self.submitted_at)
+            tree = ResultTree(self.save, math.inf if is_own else self.submitted_at)
             kept = kept_as_it_was(scratch_files(records), self.save)
             names = {change.name for some in results.changes(steps) for change in some}.difference(kept)
             for archive in results.archives(steps, self.save, names):
@@ -192,9 +185,7 @@ class Delivery:
         """Name the files that work only on a node, and return them."""
         from swarm.client.management.misses import allows_missing
 
-        found = {
-            name for saver in (self._tree, self._named, self._folder) if saver for name in saver.unrelocated
-        }
+        found = {name for saver in (self._tree, self._folder) if saver for name in saver.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
             what = f"in {listed(names, 3)}, tasks left {UNRELOCATED}"
             complain(f"{what}; --allow-missing accepts the results as they are")
@@ -278,69 +269,30 @@ class Delivery:
         finally:
             threads.shutdown(wait=False, cancel_futures=True)
 
-    def options(self) -> str:
-        """Return the options, each after a space, by which another command saves into the same tree."""
-        words = [word for folder in _outermost(self.folders) for word in ("--out-dir", folder)]
-        if self.is_tree:
-            words += ["--tree"] if self.save is None else ["--save", str(self.save), "--tree"]
-            words += [
-                "--keep-newer",
-                time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(self.submitted_at + 1)),
-            ]
-        return "".join([f" {shlex.quote(word)}" for word in words])
-
     def places_text(self) -> str:
         """Return the directories that have results, for a sentence."""
         return " and ".join(["this folder" if place == "." else place for place in self.places()])
 
     def places(self) -> list[str]:
         """Return the directories that have results."""
-        named = [] if self._named is None else sorted(self._named.filled)
-        return list(dict.fromkeys([*named, *[str(place) for place in (self.save or self.output,) if place]]))
-
-    @property
-    def contested(self) -> set[Path]:
-        """The saved files of which tasks have returned different versions."""
-        return self._tree.contested if self._tree else set()
+        return [str(place) for place in (self.save or self.output,) if place]
 
     def has_destination(self) -> bool:
         """Return whether results have another place or layout than the default one."""
-        return bool(self.save or self.output or self.is_tree or self.folders)
-
-    def _is_output(self, name: str) -> bool:
-        names = [name, *[f"{up.as_posix()}/" for up in Path(name).parents]]
-        return any([candidate in (self.outputs or ()) for candidate in names])
+        return bool(self.save or self.output or self.is_tree)
 
     def _is_to_save(self, results: list[Result]) -> bool:
-        is_wanted = self.save or self.output or (self.folders and _has_files(results))
-        return (
-            bool(is_wanted)
-            and not (self.is_tree and results[-1].step)
-            and results[0].order not in self._saved
-        )
+        is_step = self.is_tree and results[-1].step  # those are saved together
+        return bool(self.save or self.output) and not is_step and results[0].order not in self._saved
 
     def _save(self, results: list[Result]) -> None:
         rest = results
-        if self.folders and _has_files(results):
-            self._named = self._named or ResultTree(
-                Path(),
-                self.folders,
-                self.submitted_at,
-                bool if self.outputs is None else self._is_output,
-                self.was_sent,
-            )
-            if any([self._named.save(result) for result in results if result.role == CREATED]):
-                self._use_default()
-            elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder
-                rest = [result for result in results if result.role != CREATED]
         if self.save is not None and self.is_tree:
-            self._tree = self._tree or ResultTree(
-                self.save, (), self.submitted_at, self._is_output, self.was_sent, self.before_change
-            )
             for result in rest:
                 if result.role == FILE or (result.role == CREATED and result.size):
+                    self._tree = self._tree or ResultTree(self.save, self.submitted_at, self.before_change)
                     self._tree.save(replace(result, origins=self.origins or result.origins))
-            rest = [result for result in rest if result.role == VALUE]
+            rest = [result for result in rest if result.role == VALUE and not self._saves_in_place(result)]
         if self.save is not None and rest:
             if self._folder is None:
                 self._folder = ResultFolder(self.save, complain)
@@ -350,6 +302,10 @@ class Delivery:
             for result in results:
                 save_flat(result, self._flat_name(result), self.output)
         self._saved.add(results[0].order)
+
+    def _saves_in_place(self, result: Result) -> bool:
+        """Return whether `save` is the job's own folder, which gets only files that tasks have written."""
+        return self.save is not None and str(self.save.resolve()) in (self.origins or result.origins)
 
     def _use_default(self) -> None:
         if self.save is None and self.default is not None:
@@ -392,10 +348,6 @@ class Delivery:
 def default_folder(job: bytes) -> Path:
     """Return where the files of a job go without ``--save``."""
     return Path(f"swarm-{short(job)}")
-
-
-def _outermost(folders: Collection[str]) -> list[str]:
-    return sorted([folder for folder in folders if not is_in_any(folder, folders)])
 
 
 def _has_files(results: list[Result]) -> bool:

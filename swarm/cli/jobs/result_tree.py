@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, final
 
@@ -25,36 +25,25 @@ class ResultTree:
 
     Args:
         root: the directory that stands for the folders of all tasks.
-        only: the folders below it whose files are saved; empty for all files.
         submitted_at: when the job was, as `time.time`.
-        is_output: whether the user has named a path as an output, so that it replaces an earlier result.
-        was_sent: whether a task had, under a name, a file of this computer. Nodes before 0.5.0 do not say.
         before_change: as for `ResultWriter`.
 
     Attributes:
-        filled: those of `only` that have received a file.
         unrelocated: the files that work only on a node.
     """
 
     def __init__(
         self,
         root: Path,
-        only: Collection[str],
         submitted_at: float,
-        is_output: Callable[[str], bool] = lambda _path: False,
-        was_sent: Callable[[str, str, Path], bool] = lambda *_: False,
         before_change: Callable[[Path], object] = lambda _path: None,
     ) -> None:
         from swarm.client.management.kept_originals import KeptOriginals
         from swarm.home.directory import Home
         from swarm.trees.results import ResultWriter
 
-        self.filled: Final[set[str]] = set()
         self.unrelocated: Final[set[str]] = set()
         self._root = root
-        self._only = only
-        self._is_output = is_output
-        self._was_sent = was_sent
         self._originals = KeptOriginals(root, complain)
         log = Home().saved
         self._writer_for = functools.cache(
@@ -62,59 +51,34 @@ class ResultTree:
         )
         self._is_users = functools.cache(functools.partial(_contains_any, root))
 
-    def save(self, result: Result) -> bool:
-        """Write a fetched file or directory; return whether it has files that are not in `only`.
+    def save(self, result: Result) -> None:
+        """Write a fetched file or directory.
 
         Raises:
             StorageError: the directory cannot be written.
         """
-        filled, others = set[str](), list[str]()
-
         outside: dict[str, Path] = {}
 
         def unless_outside(name: str) -> str:
-            if (
-                result.role == CREATED
-                and not self._only
-                and (path := self._place_outside(name, result.origins))
-            ):
+            if result.role == CREATED and (path := self._place_outside(name, result.origins)):
                 outside[name] = path
                 return "."
             return name
 
-        def is_wanted(name: str, is_folder: bool) -> bool:
-            if not self._only:
-                return True
-            folders = [up.as_posix() for up in Path(name).parents if up.as_posix() in self._only]
-            if not is_folder:
-                filled.add(folders[-1]) if folders else others.append(name)
-            return bool(folders)
-
-        with writing_into(self._root / min(self._only, default=""), "--save"), Staged(self._root) as staged:
-            stage_result(result, output_path(result), staged, is_wanted, unless_outside)
+        with writing_into(self._root, "--save"), Staged(self._root) as staged:
+            stage_result(result, output_path(result), staged, rename=unless_outside)
             is_users = self._is_users((".", *result.origins))
             self._writer_for(self._root).commit(
                 staged,
                 file_name(result.name),
                 f"{result.job.hex()} {result.task}",
                 keep=self._originals.keeper(result, staged.doubts) if is_users else None,
-                deletes=is_users and not self._only,
-                is_output=lambda name: is_users and self._is_output(name),
-                is_forced=lambda name: (
-                    not is_users
-                    or (not staged.originals and self._was_sent(result.name, name, self._root / name))
-                ),
+                deletes=is_users,
+                is_forced=lambda _name: not is_users,
             )
         if outside:
             self._save_outside(result, outside)
-        self.filled.update(filled)
         self.unrelocated.update(map(from_result_name, staged.unrelocated))
-        return bool(others)
-
-    @property
-    def contested(self) -> set[Path]:
-        """The saved files of which tasks have returned different versions."""
-        return self._writer_for(self._root).contested
 
     def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
         """Return where a name belongs that is in or beside an added folder, or in the home around it."""

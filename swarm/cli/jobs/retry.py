@@ -114,16 +114,15 @@ def retry_command(identity: str, **values: Any) -> int:
     from swarm.cli.jobs.retrying.update import Update
 
     again = Update(row["job"], args.submitted_at)
-    if args.rerun and again.earlier.command == "map":
-        raise click.UsageError("--rerun is for graphs; to run a map's items again, submit them anew")
     replaced: dict[str, Any] = {
         "is_attached": args.is_attached,
         "as_json": args.as_json,
         "mesh": args.mesh,
         "home": args.home and args.home.absolute(),
     }
-    if again.earlier.command == "submit":  # what the job itself has forced or only planned counts no more
-        replaced.update(rerun=args.rerun, dry_run=False)
+    replaced.update(
+        rerun=args.rerun, dry_run=False
+    )  # what the job itself has forced or planned counts no more
     return again.run([*_limit_words(args), *_other_words(args, Path(again.earlier.folder))], replaced)
 
 

@@ -38,6 +38,8 @@ class JobArguments(EnvironmentArguments):
     # The job
     is_attached: bool
     dry_run: bool
+    reuse: bool
+    rerun: tuple[str, ...]
     name: str
     idempotency_key: str
     priority: int
@@ -82,8 +84,6 @@ class SubmitArguments(JobArguments):
     stdin: bool | None
     spread: bool
     targets: tuple[str, ...]
-    reuse: bool
-    rerun: tuple[str, ...]
 
 
 @dataclass(frozen=True, eq=False, repr=False)

@@ -85,17 +85,6 @@ class _SubmitCommand(JobCommand):
     metavar="TASK",
     help="Run only this task of a workflow, and those that it needs (repeatable).",
 )
-@click.option(
-    "--reuse",
-    is_flag=True,
-    help="Reuse the unchanged tasks of graphs that you have submitted from this folder.",
-)
-@click.option(
-    "--rerun",
-    multiple=True,
-    metavar="TASK",
-    help="Like --reuse, but run this task in any case; * and ? are wildcards (repeatable).",
-)
 @job_options
 def submit_command(words: tuple[str, ...], **values: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
@@ -159,10 +148,6 @@ def _check_combinations(words: tuple[str, ...], args: SubmitArguments, is_script
 def _check_reuse(args: SubmitArguments, is_script: bool, is_workflow: bool) -> None:
     if not (is_script or (is_workflow and args.workspace)):
         raise click.UsageError("--reuse and --rerun are for scripts, and for workflows in the workspace")
-    if args.idempotency_key:
-        raise click.UsageError(
-            "--id returns the earlier job as a whole; leave out --id, or --reuse and --rerun"
-        )
 
 
 def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:

@@ -62,14 +62,11 @@ class Work:
         is_map: the standard output of its tasks is printed in their order while it runs.
         has_steps: it is a graph in the workspace.
         hint: a likely cure, said if tasks fail.
-        folders, outputs: after `fill`, they return those of `Delivery`.
-        was_sent: as for `Delivery`.
         workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
-        origins: folders that its files come from, besides the current one.
-        is_reusing: it is a workflow under ``--reuse``, whose dry run asks the mesh what would run.
+        environment: returns the packed one of a map's tasks.
+        is_reusing: it is a workflow or map under ``--reuse``, whose dry run asks the mesh what would run.
         offer: gives the filled job of a workflow the earlier results that still count.
-        on_stdout: is shown the position, from 0, and the standard output of each task of a map.
     """
 
     name: str
@@ -80,14 +77,10 @@ class Work:
     is_map: bool = False
     has_steps: bool = False
     hint: str = ""
-    folders: Callable[[], Collection[str]] = tuple
-    outputs: Callable[[], Collection[str] | None] = lambda: None
-    was_sent: Callable[[str, str, Path], bool] = lambda *_: False
     workspace: Workspace | None = None
     words: Sequence[str] = ()
-    origins: tuple[Path, ...] = ()
-    on_stdout: Callable[[int, bytes], None] | None = None
     is_reusing: bool = False
+    environment: Callable[[], bytes] = bytes
     offer: Callable[[], object] = bool
 
 
@@ -180,7 +173,11 @@ def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple
         avoid_untraced_helpers(job)
     submission = current_submission(opened, work.workspace, args.shared)
     if update and not work.has_steps:
-        update.reuse(opened, job, submission, args)
+        update.reuse(opened, job, submission, args, work.environment())
+    elif work.is_map and args.reuse and submission is not None:
+        from swarm.cli.jobs.retrying.update import reuse_commands
+
+        reuse_commands(opened, job, submission, args, work.environment())
     work.offer()
     return kept, submission
 
@@ -201,7 +198,6 @@ def _delivery(work: Work, args: JobArguments, job: ClientJob, kept: Kept) -> Del
     tasks = job.table.bare if work.is_map else keys
     names = _ByTask(tasks, lambda task: (keys.get(task, job.task_name(task)), job.builder.output_names(task)))
     is_quiet = args.output is not None and len(kept) > 1
-    is_here = args.is_tree and args.save is not None and args.save.resolve() == Path.cwd()
     delivery = Delivery(
         args.save,
         args.output,
@@ -211,10 +207,7 @@ def _delivery(work: Work, args: JobArguments, job: ClientJob, kept: Kept) -> Del
         is_tree=args.is_tree,
         default=default_folder(job.job),
         task_names=_ByTask(tasks, job.task_name),
-        folders=() if is_here else work.folders(),
-        outputs=work.outputs(),
         origins=_origins(work, args),
-        was_sent=work.was_sent,
     )
     if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
         delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)
@@ -254,7 +247,7 @@ def _note_origins(job: ClientJob, work: Work, args: JobArguments) -> None:
 def _origins(work: Work, args: JobArguments) -> tuple[str, ...]:
     from swarm.client.specs.sendable import readable
 
-    folders = [Path(), args.working_dir or Path(), *work.origins]
+    folders = [Path(), args.working_dir or Path()]
     folders = [*map(Path.resolve, folders), *(work.workspace.included() if work.workspace else ())]
     return tuple(dict.fromkeys([readable(str(folder)) for folder in folders]))
 
@@ -265,14 +258,14 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
 
     def step(_job: ClientJob) -> None:
         errors.release(time.monotonic())
-        in_order.step(follower, bool(delivery.save or delivery.output or delivery.folders))
+        in_order.step(follower, delivery)
         status.show(job)
         delivery.keep_up(opened, job)
 
     ordered = () if delivery.as_json or job.meta.get("reused") else job.table.bare
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
-    delivery.printed = in_order = _InOrder(work, job, ordered, terminal, shows_output)
+    delivery.printed = in_order = _InOrder(job, ordered, terminal, shows_output)
     is_brief = work.is_map or work.is_command or delivery.as_json  # these are often parts of pipelines
     status = JobStatus(opened, terminal, work.is_script, is_brief)
     if not is_brief:
@@ -345,49 +338,50 @@ class _InOrder:
     """
 
     def __init__(
-        self, work: Work, job: ClientJob, tasks: Collection[int], terminal: Terminal, shows_output: bool
+        self, job: ClientJob, tasks: Collection[int], terminal: Terminal, shows_output: bool
     ) -> None:
-        self._on_stdout = work.on_stdout
         self._job = job
         self._tasks = tasks
-        self._waiting = enumerate(tasks)
+        self._waiting = iter(tasks)
         self._next = next(self._waiting, None)
         self._terminal = terminal
         self._shows_output = shows_output
         self._saved: dict[int, bytes | None] = {}  # standard output, of the run whose files are saved
 
     def __contains__(self, task: object) -> bool:
-        if not isinstance(task, int) or (self._next is not None and task >= self._next[1]):
+        if not isinstance(task, int) or (self._next is not None and task >= self._next):
             return False
         return task in self._tasks and not self._job.table.bare.has_failed(task)
 
     def note_saved(self, results: list[Result]) -> None:
         """Keep the standard output that goes with a task's saved files, since the task may run again."""
         task = results[0].order
-        if self._next is not None and task >= self._next[1] and task not in self._saved:
+        if self._next is not None and task >= self._next and task not in self._saved:
             # Large files were fetched after they were listed, and so are of the latest run.
             is_listed = results[0].role == STDOUT and all(
                 [result.size <= INLINE_SIZE_MAX for result in results]
             )
             self._saved[task] = results[0].data if is_listed else self._job.table.bare.peek(task)
 
-    def step(self, follower: Follower, is_saving: bool = False) -> None:
+    def step(self, follower: Follower, delivery: Delivery | None = None) -> None:
         """Print what is due. If files are saved, a task's come first: they may be lost and made again."""
         from swarm.client.jobs.task_errors import PRINTED_ATTRIBUTE
 
         job = self._job
-        while self._next is not None and (has_failed := job.table.bare.has_failed(self._next[1])) is not None:
-            if is_saving and not (has_failed or self._next[1] in self._saved or job.is_finished()):
+        while self._next is not None and (has_failed := job.table.bare.has_failed(self._next)) is not None:
+            has_files = job.table.bare.has_files(self._next)
+            is_saving = delivery and (
+                delivery.output or (delivery.save and (has_files or not delivery.is_tree))
+            )
+            if is_saving and not (has_failed or self._next in self._saved or job.is_finished()):
                 return
-            (position, task), self._next = self._next, next(self._waiting, None)
+            task, self._next = self._next, next(self._waiting, None)
             outcome, saved = job.table.bare.take(task), self._saved.pop(task, None)
             if not isinstance(outcome, Exception):
                 follower.map_output.take_stdout(task)
                 data = outcome.data if saved is None else saved
                 data = job.fetch_blocking(task, 0, None) if data is None else data
                 self._terminal.write(1, data)
-                if self._on_stdout is not None:
-                    self._on_stdout(position, data)
                 continue
             follower.drain()  # the output that came just before the failure
             data = follower.map_output.take_stdout(task)

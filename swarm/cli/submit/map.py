@@ -116,7 +116,7 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     Standard output is printed in input order. Failed tasks do not stop the others; they are listed at the end
     and the exit code is 1.
     """
-    args = MapArguments(**values)
+    args = MapArguments(**{**values, "reuse": values["reuse"] or bool(values["rerun"])})
     verbatim = args.verbatim
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
     command = with_slashes(command[:1]) + command[1:] if verbatim else with_slashes(command)
@@ -127,6 +127,8 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     args = with_destination(args)
     if not (args.workspace or args.working_dir):  # a value is a file only if the user says so
         args = replace(args, are_files=bool(args.are_files))
+    if args.reuse and not (args.workspace or args.working_dir):
+        raise click.UsageError("--reuse and --rerun need to see what tasks read; leave out --no-workspace")
     options = task_options(args)
     has_columns = bool(lists) or args.colsep is not None or args.is_csv
     rows, names = _rows(args, lists)

@@ -113,12 +113,16 @@ class MapTasks:
 
     def work(self) -> Work:
         """Return what is submitted."""
+        from swarm.client.specs.environments import packed_environment
+
         words = self._template.words
         return Work(
             f"map {Path(words[0]).name}",
             self._fill,
             "fail" if self._args.fail_fast else "continue",
             is_map=True,
+            environment=lambda: packed_environment(self._options.get("environment")),
+            is_reusing=self._args.reuse,
             workspace=self._workspace,
             words=words,
         )
@@ -130,6 +134,7 @@ class MapTasks:
         added = job.table.bare
         # The runs of a quorum have to give equal outputs.
         has_records = len(self._rows) <= RECORDED_TASKS_MAX and not self._args.quorum
+        has_records &= bool(self._args.workspace or self._args.working_dir)  # else tasks are not traced
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages

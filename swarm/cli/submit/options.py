@@ -78,6 +78,17 @@ def job_options(command: C) -> C:
             "--dry-run", is_flag=True, help="Check the job, and list its files and the nodes for each task."
         ),
         click.option(
+            "--reuse",
+            is_flag=True,
+            help="Reuse the unchanged tasks of graphs or maps that you have submitted from this folder.",
+        ),
+        click.option(
+            "--rerun",
+            multiple=True,
+            metavar="TASK",
+            help="Like --reuse, but run this task in any case; * and ? are wildcards (repeatable).",
+        ),
+        click.option(
             "--task-output/--no-task-output",
             "shows_output",
             default=True,
@@ -216,6 +227,10 @@ def task_options(args: JobArguments) -> dict[str, Any]:
 
     if args.workspace and args.working_dir:
         raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
+    if args.reuse and args.idempotency_key:
+        raise click.UsageError(
+            "--id returns the earlier job as a whole; leave out --id, or --reuse and --rerun"
+        )
     named = {
         "retries": args.retries,
         "speculative": args.speculative or None,

@@ -119,7 +119,6 @@ def stage_result(
     result: Result,
     name: str,
     staged: Staged,
-    is_wanted: Callable[[str, bool], bool] = lambda *_: True,
     rename: Callable[[str], str] = str,
 ) -> None:
     """Stage a fetched file or directory under a name; see `stage_directory`."""
@@ -127,10 +126,10 @@ def stage_result(
     from swarm.serialization.folders.snapshots import PiecesFile
 
     if result.encoding == ENCODING_DIRECTORY:
-        stage_directory(io.BufferedReader(PiecesFile(result.content())), staged, name, is_wanted, rename)
+        stage_directory(io.BufferedReader(PiecesFile(result.content())), staged, name, rename)
         if result.role != CREATED:  # the comment is a user's
             staged.originals.clear()
-    elif name and is_wanted(name, False):
+    elif name:
         staged.add(name, stat.S_IFREG, [result.data or b""])
 
 

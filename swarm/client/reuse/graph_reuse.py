@@ -27,12 +27,12 @@ from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
-from swarm.client.reuse.finished_tasks import reuse_line
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
+from swarm.client.reuse.reports import print_plan, reuse_line
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
 from swarm.core.errors import SwarmError
@@ -41,7 +41,7 @@ from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
-from swarm.wire.job_part import REUSE, TaskSpec
+from swarm.wire.job_part import REUSE
 from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
@@ -229,7 +229,7 @@ class GraphReuse:
         if self._updated is not None:
             self._updated.refuse_second_change({specs[task].name for task in plan.open})
         if self._is_dry:
-            _print_plan(plan, specs)
+            print_plan(plan, specs)
         elif not self._offer(plan):
             return
         total = job.builder.run_count
@@ -255,17 +255,6 @@ class GraphReuse:
                 ask_patiently(self._mesh, "offer", {"job": self._job.job, "completions": rows})
             return True
         return False
-
-
-def _print_plan(plan: Plan, specs: list[TaskSpec]) -> None:
-    lines: dict[str, list[str]] = {}
-    for task in sorted(plan.open):
-        why = plan.reasons.get(task)
-        because = f"because {why or 'they are new, or have not succeeded'}"
-        heading = "These run if their inputs change:" if why is None else f"These run, {because}:"
-        lines.setdefault(heading, [heading]).append(f"  {specs[task].name}")
-    for group in lines.values():
-        print(*group, sep="\n")  # noqa: T201 - the answer of a dry run
 
 
 def _own_folder() -> str:

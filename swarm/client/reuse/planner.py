@@ -1,4 +1,4 @@
-"""Decides, for each task of a graph that has not been sent, whether an earlier run still counts.
+"""Decides, for each task of a graph or map that has not been sent, whether an earlier run still counts.
 
 A run counts if it has the task's key (`swarm.client.jobs.building.task_keys`), and all in its record is
 unchanged. It is then *offered*: the leader gets it as a success of the new task, with the digests of the
@@ -14,7 +14,7 @@ after the client has seen results that were built on the old one.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
 from swarm.exec.runtime.reuse.task_record import watched_by
@@ -27,7 +27,7 @@ from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
     from swarm.client.reuse.earlier_runs import EarlierRuns, Run
-    from swarm.client.reuse.record_check import RecordCheck
+    from swarm.exec.runtime.reuse.task_record import TaskRecord
 
 
 class Graph(NamedTuple):
@@ -45,6 +45,14 @@ class Graph(NamedTuple):
     wanted: Collection[int]
     forced: Collection[int]
     may_lack_layers: bool = True
+
+
+class Check(Protocol):
+    """Compares the records of runs with the present; see `RecordCheck`."""
+
+    def change_of(self, spec: TaskSpec, run: Run) -> str: ...
+
+    def views_of(self, record: TaskRecord, /) -> tuple[Entries, Entries]: ...
 
 
 class _Offer(NamedTuple):
@@ -65,7 +73,7 @@ class Plan:
         open: the tasks that run, and those that depend on them.
     """
 
-    def __init__(self, graph: Graph, earlier: EarlierRuns, check: RecordCheck) -> None:
+    def __init__(self, graph: Graph, earlier: EarlierRuns, check: Check) -> None:
         self.reasons: Final[dict[int, str]] = {}
         self.open: Final = set[int]()
         self._graph = graph

@@ -1,20 +1,25 @@
-"""Compares what a finished function of a graph has used with what it would find now."""
+"""Compares what a finished task has used with what it would find now."""
 
 from __future__ import annotations
 
 import functools
+import glob
+import json
+import shutil
 import stat
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
-from swarm.client.reuse.finished_tasks import Present, change_of_settings
 from swarm.client.reuse.node_check import changed_files
-from swarm.client.reuse.task_changes import WorkspaceVersion
+from swarm.client.reuse.workspace_version import WorkspaceVersion
 from swarm.core.ids import DIGEST_SIZE
-from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.environment import Description, described
+from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter
 from swarm.exec.ipc.variables import RECORDS_VARIABLE
+from swarm.exec.runtime.reuse.script_environment import is_inferred, package_version
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, watched_by
+from swarm.packages.catalog import CATALOG_VARIABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
@@ -27,6 +32,35 @@ if TYPE_CHECKING:
     from swarm.client.reuse.earlier_runs import Run
     from swarm.client.reuse.saved_changes import SavedChanges
     from swarm.wire.job_part import TaskSpec
+
+_which: Final = functools.lru_cache(256)(shutil.which)
+
+
+class Present(NamedTuple):
+    """What the tasks of the new job do not tell of this computer.
+
+    Attributes:
+        has_other_packages, has_other_folders: since the earlier job; the folders are the added ones.
+        missed: the last part of each pattern by which the earlier job has missed the user's data.
+    """
+
+    has_other_packages: bool
+    has_other_folders: bool
+    missed: set[str]
+
+
+@final
+class SettingsCheck:
+    """Compares all but the workspace for some records; raises SwarmError if the mesh is out of reach."""
+
+    def __init__(self, mesh: WorkSession, records: Iterable[TaskRecord]) -> None:
+        used = {(record.node, file) for record in records for file in record.node_files}
+        self._changed = changed_files(mesh, used)
+
+    def change_of(self, record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
+        """Return why a run in an `earlier` environment does not count in another, else ""."""
+        changed = (file.change() for file in record.node_files if (record.node, file) in self._changed)
+        return _change_of_settings(record, earlier, environment, present) or next(changed, "")
 
 
 @final
@@ -51,12 +85,11 @@ class RecordCheck:
         updated: SavedChanges | None = None,
     ) -> None:
         records = {id(run.task.record): run.task.record for run in runs if run.task.record}
-        used = {(record.node, file) for record in records.values() for file in record.node_files}
         environment = job.builder.environment
         layers = job.builder.folder_layers(environment) if job.builder.folder_layers else []
         self.indexes = [index_of(layer_untrusted(layer.read())) for layer in layers]
-        self._changed = changed_files(mesh, used)
-        self._identity = _workspace_in(environment)
+        self._settings = SettingsCheck(mesh, records.values())
+        self._identity = workspace_in(environment)
         self._workspace = functools.cache(
             lambda: WorkspaceVersion(environment, script, updated.own if updated else ())
         )
@@ -106,15 +139,12 @@ class RecordCheck:
         return any([before.get(name) != self._digests.get(name) for name in names])
 
     def _change_in(self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes) -> str:
-        if not self._identity or _workspace_in(environment) != self._identity:
+        if not self._identity or workspace_in(environment) != self._identity:
             return "they do not see the script's folder"
         packages, skeletons = zip(_state_in(earlier), _state_in(environment), strict=True)
-        present = Present(Path(), [], packages[0] != packages[1], False, set())
-        if why := change_of_settings(record, earlier, environment, present):
+        present = Present(packages[0] != packages[1], False, set())
+        if why := self._settings.change_of(record, earlier, environment, present):
             return why
-        for file in record.node_files:
-            if (record.node, file) in self._changed:
-                return file.change()
         covered = set[str]()  # by the task's key
         has_started_python = record.packages is None
         if skeletons[0] == skeletons[1] != "" and not (record.loads_code or has_started_python):
@@ -141,7 +171,7 @@ class RecordCheck:
         return name and f"{name!r} has changed"
 
 
-def _workspace_in(environment: bytes) -> bytes:
+def workspace_in(environment: bytes) -> bytes:
     """Return what names the workspace of an environment, also in the form that the mesh gets."""
     return described(environment).workspace[:DIGEST_SIZE] if environment else b""
 
@@ -151,3 +181,50 @@ def _state_in(environment: bytes) -> tuple[str, str]:
     """Return the digests of all packages and of the modules' skeletons, which `GraphReuse` has put there."""
     packages, script, *_ = described(environment).variables.get(RECORDS_VARIABLE, " ").split(" ")
     return packages, script.partition(":")[2]
+
+
+def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
+    before, now = _description(earlier), _description(environment)
+    names = {name for name, _ in before.variables.items() ^ now.variables.items()}
+    variables = sorted([name for name in names if not name.startswith("SWARM_")])
+    has_other_catalog = CATALOG_VARIABLE in names & before.variables.keys() & now.variables.keys()
+    has_other_packages = (
+        ((present.has_other_packages or has_other_catalog) and _imports_other_packages(record))
+        or before.modules != now.modules
+        or (before.requirements != now.requirements and not (is_inferred(before) and is_inferred(now)))
+    )
+    shells = [_shell(one.variables.get(SUBMITTER_VARIABLE, "")) for one in (before, now)]
+    programs = [
+        [_which(one.name, path=shell.search_paths.get("PATH")) for one in record.node_files if one.search]
+        for shell in shells
+    ]
+    changes = {
+        record.obstacle: bool(record.obstacle),
+        f"the variable {''.join(variables[:1])} has changed": bool(variables),
+        "the command's script, or a file that it names, has changed": before.working_dir != now.working_dir,
+        "the locale has changed": shells[0].locale != shells[1].locale,
+        "PATH leads to other programs": programs[0] != programs[1],
+        "packages have changed": has_other_packages and record.uses_packages,
+        "other folders are sent": present.has_other_folders
+        and not all([one.search for one in record.node_files]),
+        "they looked in vain for files of this computer": not present.missed.isdisjoint(
+            [*record.sought, *map(glob.escape, record.sought)]
+        ),
+    }
+    return next(filter(changes.get, changes), "")
+
+
+def _imports_other_packages(record: TaskRecord) -> bool:
+    if record.packages is None:
+        return True
+    return any([package_version(name) != version for name, version in record.packages.items()])
+
+
+@functools.lru_cache(16)
+def _description(environment: bytes) -> Description:
+    return described(environment) if environment else Description({}, b"", [], [])
+
+
+@functools.lru_cache(16)
+def _shell(variable: str) -> Submitter:
+    return Submitter(*json.loads(variable)[: len(Submitter._fields)]) if variable else Submitter([], {}, None)

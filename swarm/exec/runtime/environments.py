@@ -95,7 +95,7 @@ class ExecutorEnvironment:
     """
 
     def __init__(self, home: Path, store: Path, fetch: Callable[[list[object]], str]) -> None:
-        self._plain = PlainFolder(home, store.parent)
+        self._plain = PlainFolder(home)
         self.folder: TaskFolder = self._plain
         self.project: Final[list[Path]] = []
         self.tree: TaskTree | None = None

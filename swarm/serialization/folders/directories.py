@@ -145,7 +145,6 @@ def stage_directory(
     source: IO[bytes],
     staged: Staged,
     top: str = "",
-    is_wanted: Callable[[str, bool], bool] = lambda _name, _is_folder: True,
     rename: Callable[[str], str] = str,
 ) -> None:
     """Stage a packed directory under the name `top`, with the originals in its comment.
@@ -157,7 +156,7 @@ def stage_directory(
     """
     from swarm.trees.originals import read_doubts, read_originals, read_unrelocated  # nodes stage nothing
 
-    if top and is_wanted(top, True):
+    if top:
         staged.add(top, stat.S_IFDIR)
     for number, (member, file) in enumerate(_members(source)):
         if not number:
@@ -166,7 +165,7 @@ def stage_directory(
             staged.originals = {new: one for name, one in originals.items() if (new := rename(name)) != "."}
         name = rename(posixpath.normpath(posixpath.join(top, member.name)))
         mode = stat.S_IFREG | 0o600 | member.mode & 0o777
-        if name == "." or not is_wanted(name, member.isdir()):
+        if name == ".":
             continue
         if member.issym():
             staged.add(name, stat.S_IFLNK, [os.fsencode(member.linkname)])

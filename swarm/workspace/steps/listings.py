@@ -140,7 +140,8 @@ def parts_for(folder: str, words: list[str]) -> list[str]:
     """Return the parts with wildcards of some paths that may apply to a folder, or to any for ""."""
     found = []
     for word in words:
-        parts = re.sub(r"\[[^/]*\]", "*", word).split("/")
+        plain = re.sub(r"\[[!^]?[\w.-]+\]", "?", word)  # such a set matches one letter
+        parts = re.sub(r"\[[^/]*\]", "*", word if "[" in plain else plain).split("/")
         for parent, part in zip([".", *parts], parts, strict=False):
             is_open = (
                 not (folder and parent.strip("."))

@@ -108,14 +108,6 @@ def test_an_append_to_a_rewritten_file_is_saved_beside_it(project):
     assert texts() == {"log": "mine\n", "log.t0": "old\nrow\n"}
 
 
-def test_an_output_folder_loses_its_earlier_results_only(project):
-    write_mapping({"out/mine": "mine"}, project)
-    save(result(0, {}, {"out/a": "1", "out/b": "1"}), into=None, folders=["out"])
-    Path("out/b").write_text("edited")
-    save(result(0, {}, dict.fromkeys(["out/a", "out/b", "out/mine"], "2"), b"k"), into=None, folders=["out"])
-    assert texts("out") == {"a": "2", "b": "edited", "b.t0": "2", "mine": "mine", "mine.t0": "2"}
-
-
 def test_a_folder_of_results_is_overwritten(project):
     write_mapping({"results/a": "old"}, project)
     save(result(0, {}, {"a": "new"}), into="results")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
-from swarm.client.reuse.task_changes import content_of
+from swarm.client.reuse.map_reuse import content_of
 from swarm.client.specs.options import changed
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE

@@ -22,7 +22,7 @@ T = TypeVar("T")
 class PlainFolder(TaskFolder):
     """The untraced form. Its `home` is the executor's scratch folder."""
 
-    def __init__(self, home: Path, _node_home: Path) -> None:
+    def __init__(self, home: Path) -> None:
         self.home = home
         self.calls = WorkFolder(home / "work")
         self._archive: ArchiveTree | None = None

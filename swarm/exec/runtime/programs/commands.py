@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
 
+_SMALL_BYTES_MAX: Final = 16 * 1024
+"""Of an input that stays in the tree after its task."""
 _STDOUT_SUFFIX: Final = ".stdout"
 """Standard output that is a result gathers beside the program's folder, which has the program's files."""
 
@@ -75,8 +77,9 @@ def run_program(
     """
     folder = context.folder
     order = ProgramOrder(own_variant(map_of(payload)), output_count)
+    has_inputs = len(inputs) > _fill_in_place(context, order, inputs) or bool(order.inputs)
     prepare = partial(_prepare, context, order, inputs, step is not None)
-    place, files, argv, stdin = folder.traced(prepare) if inputs or order.outputs else prepare()
+    place, files, argv, stdin = folder.traced(prepare) if has_inputs or order.outputs else prepare()
     stdout = None if order.stdout is None else Path(f"{context.scratch}{_STDOUT_SUFFIX}")
     # Copying the variables costs a third of what it takes to start a short program.
     variables = {**os.environ, **order.environment} if order.environment else None
@@ -113,6 +116,20 @@ def run_program(
             step.originals = task_files.created.gather(stream)
         lacked = lacked_variables(process.trace, _top_of(place, folder.layout()), variables or os.environ)
         return with_unstarted(outputs, process.trace, lacked)
+
+
+def _fill_in_place(context: TaskContext, order: ProgramOrder, inputs: list[TaskInput]) -> int:
+    """Take the small inputs out of an order that are files of the workspace; return how many there were."""
+    if not order.times or (tracer := context.folder.tracer()) is None:
+        return 0
+    small = {
+        path: (data, order.times[path])
+        for path, index in order.inputs.items()
+        if path in order.times and index in range(len(inputs)) and inputs[index].encoding == ENCODING_RAW
+        if len(data := inputs[index].read(_SMALL_BYTES_MAX + 1)) <= _SMALL_BYTES_MAX
+    }
+    filled = tracer.changes.fill_inputs(small) if small else []
+    return len({order.inputs.pop(path) for path in filled})
 
 
 def _top_of(place: Path, layout: Layout | None) -> Path:

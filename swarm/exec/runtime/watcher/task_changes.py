@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import posixpath
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,6 +16,7 @@ from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_am
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, Original
+from swarm.workspace.manifest import AHEAD, ON_DEMAND
 from swarm.workspace.paths import Relocation, scratch_of
 from swarm.workspace.writes import Notes, Writes, written_so_far
 
@@ -56,6 +58,26 @@ class TaskChanges:
         self._files.gate.appends.clear()
         self._files.gate.claims.clear()
         return files
+
+    def fill_inputs(self, inputs: Mapping[str, tuple[bytes, int]]) -> list[str]:
+        """Fill the placeholders of some files, given their contents and times; return those that it has now.
+
+        That costs less than laying an input over its placeholder, and restoring that afterwards.
+        """
+        tree = self._tree
+        filled = []
+        for place, (data, time_ns) in inputs.items():
+            name = self._files.header.layout.tree_name(posixpath.normpath(place))
+            entry = tree.entries.get(name)
+            if not (entry and entry.is_file and entry.state in (AHEAD, ON_DEMAND)) or tree.is_locked:
+                continue
+            if (entry.size, entry.mtime_ns) == (len(data), time_ns):
+                tree.build_deferred([name.partition("/")[0]])
+                status = os.lstat(path := f"{tree.root}/{name}")
+                if tree.placeholder_at(path, status):
+                    tree.fill(path, status, data)
+                filled.append(place)
+        return filled
 
     def gather(
         self, target: Path, goes_on: bool, open_files: OpenFiles | None, outward: Relocation | None

@@ -99,7 +99,7 @@ def test_few_objects_are_kept_for_each_item(run_map):
         delivery = launch._delivery(work, given, job, work.fill(job))
         measure()
         lent = [upload for part in parts_of(job) for upload in part.uploads]
-        in_order = launch._InOrder(work, job, job.table.bare, terminal, True)
+        in_order = launch._InOrder(job, job.table.bare, terminal, True)
         for task in job.table.bare:
             finish(job, task)
         in_order.step(Follower(job, print))
@@ -140,7 +140,7 @@ def test_output_waits_for_earlier_tasks_until_the_job_ends(run_map):
         work.fill(job)
         first, _, third, fourth = tasks = job.table.bare
         terminal = SimpleNamespace(write=lambda _stream, data: written.append(data))
-        in_order = launch._InOrder(work, job, tasks, terminal, True)
+        in_order = launch._InOrder(job, tasks, terminal, True)
         for task in (fourth, first, third, first):
             finish(job, task)
             in_order.step(Follower(job, print))
@@ -156,24 +156,43 @@ def test_output_waits_for_earlier_tasks_until_the_job_ends(run_map):
 
 @pytest.mark.parametrize("size", [10, 1_000_000], ids=["small files", "large files"])
 def test_the_output_of_a_task_is_of_the_run_whose_files_are_saved(run_map, size):
-    def follow(work, _given):
+    def follow(work, given):
         job, written = empty_job(), []
         work.fill(job)
         (task,) = tasks = job.table.bare
         terminal = SimpleNamespace(write=lambda _stream, data: written.append(data))
-        in_order = launch._InOrder(work, job, tasks, terminal, True)
+        in_order = launch._InOrder(job, tasks, terminal, True)
+
+        in_tree = launch._delivery(work, given, job, {})
 
         def end_run(printed):
-            tasks.settle(task, Output(digest_of(printed), len(printed), ENCODING_RAW, printed))
+            tasks.settle(
+                task, Output(digest_of(printed), len(printed), ENCODING_RAW, printed), has_files=True
+            )
 
         end_run(b"lost")
-        in_order.step(Follower(job, print), is_saving=True)
+        in_order.step(Follower(job, print), in_tree)
         end_run(b"saved")
         listed = b"saved" if size == 10 else b"lost"  # the fetch of large files has waited for the second run
         stdout = Result(job.job, task, 0, task, "", STDOUT, "", len(listed), ENCODING_RAW, listed)
         in_order.note_saved([stdout, replace(stdout, output=1, role=CREATED, size=size)])
         end_run(b"later")
-        in_order.step(Follower(job, print), is_saving=True)
+        in_order.step(Follower(job, print), in_tree)
         assert written == [b"saved"]
 
     run_map(1, follow)
+
+
+def test_the_output_of_a_task_without_files_is_printed_at_once(run_map):
+    def follow(work, given):
+        job, written = empty_job(), []
+        in_tree = launch._delivery(work, given, job, work.fill(job))
+        first, _ = tasks = job.table.bare
+        in_order = launch._InOrder(
+            job, tasks, SimpleNamespace(write=lambda _, data: written.append(data)), True
+        )
+        finish(job, first)
+        in_order.step(Follower(job, print), in_tree)
+        assert written == [b"%d\n" % first]
+
+    run_map(2, follow)

@@ -40,7 +40,7 @@ class Shell:
         folder.mkdir()
         payload = pack({"argv": [line], "shell": True, "inputs": {"x": 0}, **order})
         writer = OutputWriter(self.store, f"job.{self._count}")
-        context = TaskContext(Attempt(), PlainFolder(self._folder, self._folder), folder, writer)
+        context = TaskContext(Attempt(), PlainFolder(self._folder), folder, writer)
         (output,) = run_program(context, payload, [given], 1, lambda _stream, _data: None)
         return output
 

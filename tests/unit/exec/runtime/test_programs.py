@@ -33,7 +33,7 @@ from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, ERROR_NODE
 from tests.unit.exec.exec_harness import elf_head
 
 Run = Callable[..., list[Output]]
-FOLDER = PlainFolder(Path("executor"), Path("node"))  # one, as in an executor: its tracer never ends
+FOLDER = PlainFolder(Path("executor"))
 
 
 class Stage:
