@@ -28,6 +28,7 @@ from swarm.wire.step_outputs import has_step_outputs
 if TYPE_CHECKING:
     from swarm.client.reuse.earlier_runs import EarlierRuns, Run
     from swarm.exec.runtime.reuse.task_record import TaskRecord
+    from swarm.wire.layer_views import Entries
 
 
 class Graph(NamedTuple):

@@ -86,7 +86,6 @@ from swarm.wire.messages import (
 )
 from swarm.wire.ranges import MARK
 from swarm.wire.stacks import OF_STACKS
-from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.paths import open_own
 
 if TYPE_CHECKING:
@@ -519,14 +518,8 @@ class Runner:
             finally:
                 remove_folder(scratch)
 
-        try:
-            with stoppable():
-                return [output.to_wire() for output in self._folder.run_program(run, self._say)]
-        except NeedsPrivileges as obstacle:
-            self._say(
-                2, os.fsencode(f"swarm: starting again without a check for missed files, as {obstacle}\n")
-            )
-        return self._outputs_of_other(attempt, inputs, settle)
+        with stoppable():
+            return [output.to_wire() for output in self._folder.run_program(run, self._say)]
 
     def _run_by_kind(self, context: TaskContext, inputs: list[TaskInput]) -> list[Output]:
         attempt = context.attempt

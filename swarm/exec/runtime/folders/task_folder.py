@@ -68,14 +68,6 @@ class ChangedFiles(Protocol):
         """Move what the task wrote into a folder, and return the versions that it had."""
 
 
-class CommandTracer(Protocol):
-    """Has the process that records the system calls of programs."""
-
-    @property
-    def watcher(self) -> Watcher:
-        """That process."""
-
-
 class TaskFolder(ABC):
     """See the module's text. What is implemented here is all that a folder without a watcher needs.
 
@@ -129,11 +121,6 @@ class TaskFolder(ABC):
 
     def tracer(self) -> Watcher | None:
         """Return what records the system calls of programs, in another process; None if nothing does."""
-        tracer = self.tracer_for({}, returns_files=True)
-        return None if tracer is None else tracer.watcher
-
-    def tracer_for(self, variables: dict[str, str], returns_files: bool) -> CommandTracer | None:
-        """Return what has that."""
         return None
 
     def traced(self, work: Callable[..., T], *arguments: object) -> T:

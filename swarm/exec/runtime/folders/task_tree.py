@@ -22,7 +22,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, sendable
 from swarm.exec.runtime.folders.client_paths import ClientPaths, can_have_client_paths
 from swarm.exec.runtime.folders.locked_tree import LockedTree
-from swarm.exec.runtime.folders.task_folder import ChangedFiles, CommandTracer, TaskFolder
+from swarm.exec.runtime.folders.task_folder import ChangedFiles, TaskFolder
 from swarm.exec.runtime.folders.tracing_threads import TracingThreads
 from swarm.exec.runtime.folders.watcher_link import WatcherLink
 from swarm.exec.runtime.import_probes import sitecustomize
@@ -45,6 +45,7 @@ from swarm.workspace.paths import TREE_PREFIX
 from swarm.workspace.writes import Notes
 
 if TYPE_CHECKING:
+    from swarm.exec.runtime.watcher.server import Watcher
     from swarm.workspace.steps.own_layers import OwnFiles
 
 T = TypeVar("T")
@@ -66,7 +67,7 @@ class Left(NamedTuple):
 
 @final
 class TaskTree(TaskFolder):
-    """The traced form of a folder. It is its own `CallFolder`, `ChangedFiles` and `CommandTracer`.
+    """The traced form of a folder. It is its own `CallFolder` and `ChangedFiles`.
 
     Its methods raise AttemptFailed when a file cannot arrive, and OSError when the node is at fault.
 
@@ -513,12 +514,5 @@ class TaskTree(TaskFolder):
             self._gather_for_client(declared)
         return is_returned
 
-    def tracer_for(self, variables: dict[str, str], returns_files: bool) -> CommandTracer | None:
-        return self if self.is_tracing() else None
-
-    def with_probes(self, variables: dict[str, str] | None) -> dict[str, str] | None:
-        """Return a program's variables: `order_listings` has added the probes to the executor's."""
-        return variables
-
-    def check_command(self) -> None:
-        """Do nothing: :meth:`check` reports on all tasks."""
+    def tracer(self) -> Watcher | None:
+        return self.watcher if self.is_tracing() else None
