@@ -46,7 +46,7 @@ def run(reach):
     ("wrapper", "wrapped", "internal"),
     [
         (aio.Mesh, swarm.Mesh, MESH_INTERNALS),
-        (aio.GraphJob, swarm.GraphJob, set()),
+        (aio.GraphJob, swarm.GraphJob, {"unread_failure"}),
         (aio.JobHandle, JobHandle, set()),
         (aio.OpenJob, OpenJob, set()),
         (aio.Submitter, Submitter, {"imap_starter"}),

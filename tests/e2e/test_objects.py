@@ -120,6 +120,7 @@ def test_nothing_is_left_when_a_session_has_closed() -> None:
             with pytest.raises(swarm.TaskError):
                 session.submit(failing)["out"].result(60)
             assert sizes_in(homes[0]) | sizes_in(homes[1])
+        with swarm.connect(home=homes[0].root, workspace=False) as session:  # `..` is the executor's folder
             litter = swarm.program(f"echo left > ../{TEMPORARY}/litter", shell=True)
             session.submit(litter).result(60)
         wait_for(lambda: not (sizes_in(homes[0]) | sizes_in(homes[1])), 120.0, "both stores empty")
