@@ -283,7 +283,7 @@ def test_a_map_with_an_outside_input_runs_again_when_a_missed_file_appears(proje
     first = project.run(*words)
     assert project.run(*words).reused_from(first) == {"a"}
     project.write({"extra": "2"})
-    assert project.run(*words).tokens()["a"][:2] == ["1", "2"]
+    assert project.run(*words).tokens()["a"][0] == "12"
 
 
 def test_an_untraced_task_does_not_change_its_input_twice(project):
