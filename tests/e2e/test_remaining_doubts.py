@@ -172,3 +172,10 @@ def test_a_pipe_of_the_shell_is_refused(laptop):
     line = f"{sys.executable} -m swarm map --mesh {laptop.invitation} --range 1-2 -- cat <(seq 3)"
     done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, check=False)
     assert (done.returncode, "/dev/fd/" in done.stderr) == (2, True)
+
+
+@pytest.mark.usefixtures("only_here")
+def test_a_workflow_whose_function_lacks_a_program_fails(laptop):
+    task = {"id": "read", "call": "os:system", "args": ["readpage a > b"]}
+    write({"a": "1", "flow.json": json.dumps({"tasks": [task]})})
+    assert "start readpage" in laptop.run("submit", "flow.json", code=1)[1]

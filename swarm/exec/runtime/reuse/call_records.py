@@ -168,6 +168,7 @@ class CallRecords:
         trace, self.seen, begun, folders = observed
         if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
             trace = attempt.trace
+        attempt.trace = trace
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
         are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files

@@ -7,6 +7,7 @@ A function runs as any call does. Unless it has a `StepOrder`, only one that has
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import sys
 import time
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.exec.ipc.step_orders import RUN, StepOrder, split_order
+from swarm.exec.ipc.submitter import submitter
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.current import current
@@ -59,9 +61,11 @@ class StackedSteps:
 
     Args:
         store: of the node.
+        tell: sends the evidence of an attempt.
     """
 
-    def __init__(self, tree: TaskTree, records: CallRecords, store: Path) -> None:
+    def __init__(self, tree: TaskTree, records: CallRecords, store: Path, tell: Callable[[bytes], None]) -> None:
+        self._tell = tell
         self._tree = tree
         self._records = records
         self._store = store
@@ -101,12 +105,20 @@ class StackedSteps:
         self, attempt: Attempt, order: StepOrder, work: Callable[[], list[Any]]
     ) -> tuple[list[object], StepRecord]:
         """Call a function, and keep its standard output in its record, to be printed in the steps' order."""
+        from swarm.exec.runtime.evidence import evidence_of, excerpt  # a program's graph needs none of it
+        from swarm.exec.runtime.workspace.remaining_doubts import with_unstarted
+
         tree = self._tree
         printed = bytearray()
-        with contextlib.nullcontext() if tree.header.is_live else _capturing(tree, printed):
-            outputs = work() if order.is_compared else self._records.run(attempt, work)
+        try:
+            with contextlib.nullcontext() if tree.header.is_live else _capturing(tree, printed):
+                outputs = work() if order.is_compared else self._records.run(attempt, work)
+        finally:
+            if submitter().is_reviewed and (attempt.trace.programs or attempt.trace.missing):
+                self._tell(evidence_of(attempt, True, lambda: {"": excerpt(io.BytesIO(printed))}))
         record = first_record(order, 0, attempt.name)._replace(printed=tree.printed(bytes(printed)))
-        return outputs, self._record_of_uses(record)
+        (first,) = with_unstarted(outputs_untrusted(outputs[:1]), attempt.trace)
+        return [first.to_wire(), *outputs[1:]], self._record_of_uses(record)
 
     def _record_of_uses(self, record: StepRecord) -> StepRecord:
         seen = self._records.take_seen()
