@@ -367,7 +367,7 @@ def test_a_file_that_an_ancestor_writes_anew_or_no_longer_reaches_its_reader(pro
     project.write({"data": "old"})
     for name, wanted in (("other", "old"), ("data", "new"), ("other2", "old")):
         project.write({"dag.py": script(body.replace("other", name))})
-        ran = project.run("submit", "--reuse", "dag.py")
+        ran = project.run("submit", "--reuse", "--save", "elsewhere", "dag.py")
         assert (ran.out, "between" in runs(ran)) == (f"{wanted}\n", name == "other"), ran.err
 
 

@@ -21,7 +21,8 @@ PREVIEW_SIZE_MAX: Final = 200
 
 def result_list(mesh: Mesh, job: str, search: str) -> Row:
     """Return the first tasks with results whose name contains `search`, and how many there are; blocks."""
-    tasks = [results for results in list_results(mesh, job, True)[1] if any([one.size for one in results])]
+    listing = list_results(mesh, job, True)[1]
+    tasks = [results for results in listing if any([one.size for one in results])]
     found = [results for results in tasks if search.casefold() in results[0].name.casefold()]
     rows = [
         {
@@ -75,7 +76,7 @@ def save_download(mesh: Mesh, job: str, task: str, folder: Path) -> Path:
     row = job_row(asker(mesh), job)
     if "has_workspace" in row and any(map(has_files, tasks)):
         tree = Delivery(root, None, as_json=False, is_quiet=True, is_tree=True)
-        tree.deliver_steps(mesh, tasks[0][0].job, row["state"], tasks)
+        tree.deliver_steps(mesh, tasks, None if task else listing)
         tree.deliver(mesh, [own for results in tasks if (own := list(filter(_is_file, results)))])
         if tree.lost or tree.missing_edges:
             raise HttpError(409, f"some files are lost or stale; `swarm results {job} --save DIR` says why")

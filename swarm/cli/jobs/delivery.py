@@ -23,6 +23,7 @@ from swarm.client.management.results import (
     FILE,
     STDOUT,
     VALUE,
+    Listing,
     Result,
     list_results,
     report_fetched,
@@ -123,7 +124,7 @@ class Delivery:
             if self.is_tree and (steps := _steps_among(tasks)):
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 self._step_results(opened).fetch_ahead(steps)  # they are saved once their edges are checked
-                self.deliver_steps(opened, job.job, "", tasks if is_last else ())
+                self.deliver_steps(opened, tasks if is_last else (), tasks)
             for listed in self._fetched_ahead(opened, tasks) if self.save or self.output else ():
                 # Until its job ends, a snapshot may give way to that of another attempt.
                 if self._is_to_save(listed) and (is_last or not listed[0].pieces):
@@ -151,18 +152,15 @@ class Delivery:
         self._steps = self._steps or StepResults(opened)
         return self._steps
 
-    def deliver_steps(self, opened: Mesh, job: bytes, _state: str, tasks: Iterable[list[Result]]) -> None:
-        """Save the files of a graph's steps in a tree, unless its `listing` shows a missing edge.
-
-        Raises SwarmError.
-        """
+    def deliver_steps(self, opened: Mesh, tasks: Iterable[list[Result]], whole: Listing | None) -> None:
+        """Save the files of some steps, unless the `whole` graph lacks an edge; raises SwarmError."""
         if not (steps := _steps_among(tasks)):
             return
         from swarm.client.steps.results import kept_as_it_was
         from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
 
         results = self._step_results(opened)
-        records = results.graph_records(list_results(opened, job)[1])
+        records = [] if whole is None else results.graph_records(whole)
         self.runs = [run for step in steps for run in results.records(step)]
         self.missing_edges = missing_edges(records)
         for edge in self.missing_edges:

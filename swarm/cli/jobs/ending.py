@@ -98,7 +98,9 @@ def show_end(
     tasks = list_results(opened, job.job, say=complain)[1]
     delivery.expect(tasks)
     try:
-        delivery.deliver_steps(opened, job.job, job.state, tasks)
+        delivery.deliver_steps(opened, tasks, tasks)
+        if delivery.missing_edges:
+            job.state = "failed"
         delivery.deliver(opened, tasks)
     except (SwarmError, TimeoutError, KeyboardInterrupt):
         complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")

@@ -15,6 +15,7 @@ from swarm.exec.runtime.reuse.task_record import TaskRecord, task_record_untrust
 from swarm.wire.facts import Output, outputs_untrusted
 from swarm.wire.layer_views import Entries, index_untrusted
 from swarm.wire.step_outputs import has_step_outputs
+from swarm.workspace.steps.records import from_behind_task_record, step_records_untrusted
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
@@ -50,6 +51,23 @@ class FinishedTask(NamedTuple):
         if not has_step_outputs(self.outputs):
             return {}
         return index_untrusted(self.outputs[-2].record) if self.outputs[-2].record else None
+
+    def patterns(self) -> dict[str, tuple[str, ...]]:
+        """Return for each folder that it has listed what matches the names that can matter to it."""
+        if self.record is None or not self.record.listed:
+            return {}
+        behind = from_behind_task_record(without_origin(self.outputs[0].record))
+        runs = step_records_untrusted(
+            (self.outputs[-1].data or b"") if has_step_outputs(self.outputs) else behind
+        )
+        of_fan_out = [
+            part.replace("[^", "[!") for run in runs[:1] for one in run.for_files for part in one.split("/")
+        ]
+        found = {folder: set(of_fan_out) for folder in self.record.listed}
+        for run in runs:
+            for folder in run.listed.keys() & found.keys():
+                found[folder].update(run.wildcards.get(folder, ("*",)))
+        return {folder: tuple(sorted(patterns)) or ("*",) for folder, patterns in found.items()}
 
     def reused_outputs(self) -> list[Output]:
         """Return its outputs for a job that reuses it. Readers of a record ignore what follows it."""

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.reuse.node_check import changed_files
-from swarm.client.reuse.workspace_version import WorkspaceVersion
+from swarm.client.reuse.workspace_version import Unlisted, WorkspaceVersion
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import Description, described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter
@@ -96,6 +96,7 @@ class RecordCheck:
         self._consumed = updated.consumed if updated else {}
         self._modules = loaded_modules()
         self._digests: Any = job.meta.get(REUSE, {})
+        self._results: dict[int, frozenset[bytes]] = {}
         self._known: dict[tuple[object, ...], str] = {}  # many tasks share one record
 
     def change_of(self, spec: TaskSpec, run: Run) -> str:
@@ -108,12 +109,20 @@ class RecordCheck:
             return "they write too many files"
         if self._has_other_modules(record, run.digests):
             return "a module that they import, or one of its variables, has changed"
-        case = (id(record), run.task.environment, spec.options.environment, *written.items())
+        patterns = run.task.patterns()
+        results = self._results_of(run) if patterns else frozenset()
+        environments = (run.task.environment, spec.options.environment)
+        case = (id(record), *environments, results, *written.items(), *patterns.items())
         if case not in self._known:
-            self._known[case] = self._change_in(
-                record, written, run.task.environment, spec.options.environment
-            )
+            self._known[case] = self._change_in(record, written, *environments, Unlisted(results, patterns))
         return self._known[case]
+
+    def _results_of(self, run: Run) -> frozenset[bytes]:
+        """Return the names that the tasks of a run's graph have written."""
+        if id(run.graph) not in self._results:
+            indexes = [task.written() or {} for task in run.graph.values()]
+            self._results[id(run.graph)] = frozenset().union(*indexes)
+        return self._results[id(run.graph)]
 
     def views_of(self, record: TaskRecord) -> tuple[Entries, Entries]:
         """Return the view that a function would have without its ancestors' layers, and the one that it had.
@@ -138,7 +147,9 @@ class RecordCheck:
             names = {*before, *self._digests}
         return any([before.get(name) != self._digests.get(name) for name in names])
 
-    def _change_in(self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes) -> str:
+    def _change_in(
+        self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes, unlisted: Unlisted
+    ) -> str:
         if not self._identity or workspace_in(environment) != self._identity:
             return "they do not see the script's folder"
         packages, skeletons = zip(_state_in(earlier), _state_in(environment), strict=True)
@@ -167,7 +178,7 @@ class RecordCheck:
             has_read = name in record.read and record.versions[name] != ()
             return not has_read and self._workspace().has_entry(name, written.get(encoded(name), b""), True)
 
-        name = self._workspace().first_change(record, is_skipped)
+        name = self._workspace().first_change(record, is_skipped, unlisted)
         return name and f"{name!r} has changed"
 
 

@@ -6,9 +6,10 @@ import functools
 import posixpath
 import stat
 from collections import defaultdict
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
+from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
-from typing import final
+from typing import Final, NamedTuple, final
 
 from swarm.client.specs.environments import workspace_entries, workspace_of
 from swarm.core.ids import DIGEST_SIZE
@@ -17,6 +18,16 @@ from swarm.exec.runtime.reuse.task_record import TaskRecord, behind_links, diges
 from swarm.wire.layer_views import FILE, REMOVED, encoded
 from swarm.workspace.manifest import WITHHELD, Entry
 from swarm.workspace.observations import digest_at, version_at, version_of
+
+
+class Unlisted(NamedTuple):
+    """The `results` of a graph change a task's listing of a folder only if they match its `patterns`."""
+
+    results: frozenset[bytes] = frozenset()
+    patterns: Mapping[str, tuple[str, ...]] = {}
+
+
+_ALL_LISTED: Final = Unlisted()
 
 
 @final
@@ -53,12 +64,15 @@ class WorkspaceVersion:
         digest = entry.data[:DIGEST_SIZE] or (digest_at(self._root / name) if may_fetch else b"")
         return wanted == FILE or wanted[1 : 1 + DIGEST_SIZE] == digest
 
-    def first_change(self, record: TaskRecord, skipped: Callable[[str], bool]) -> str:
+    def first_change(
+        self, record: TaskRecord, skipped: Callable[[str], bool], unlisted: Unlisted = _ALL_LISTED
+    ) -> str:
         """Return a name at which a function would observe something else, "" if there is none.
 
         Args:
             record: of the function. The layers are taken to be as it has seen them.
             skipped: returns whether a change at a name does not count.
+            unlisted: what it has not seen in its listings.
         """
         changed = [name for name in record.versions if not (self._is_as_seen(name, record) or skipped(name))]
         for ending, digests in (("", record.listed), (".py", record.modules)):
@@ -69,14 +83,27 @@ class WorkspaceVersion:
                     for start, _, last in [name.rpartition(b"/")]
                     if start == encoded(folder)
                 ]
-                if digest not in self._digests_of(folder, ending, tuple(above)):
+                patterns = ("*",) if ending else unlisted.patterns.get(folder, ("*",))
+                if digest not in self._digests_of(folder, ending, tuple(above), unlisted.results, patterns):
                     changed.append(f"{folder}/*{ending}" if ending else folder)
         return min(changed, default="")
 
-    def _digests_of_folder(self, folder: str, ending: str, above: tuple[tuple[str, bool], ...]) -> set[bytes]:
+    def _digests_of_folder(
+        self,
+        folder: str,
+        ending: str,
+        above: tuple[tuple[str, bool], ...],
+        results: frozenset[bytes],
+        patterns: tuple[str, ...],
+    ) -> set[bytes]:
         """Return the digests of a folder's names, with and without what the job itself has saved there."""
         now = self._names[self._layout.tree_name(folder)]
-        before = [name for name in now if posixpath.normpath(f"{folder}/{name}") not in self._saved]
+        before = []
+        for name in now:
+            path = posixpath.normpath(f"{folder}/{name}")
+            is_unseen = encoded(path) in results and not any([fnmatchcase(name, one) for one in patterns])
+            if not (is_unseen or path in self._saved):
+                before.append(name)
         listings = [dict.fromkeys(names, True) | dict(above) for names in (now, before)]
         return {
             digest_of_names(

@@ -408,7 +408,7 @@ class Runner:
         from swarm.exec.runtime.steps.stacked_steps import StackedSteps
 
         records = CallRecords(tree, self._functions, self._store.parent)
-        return StackedSteps(tree, records, self._store) if tree.passes_files else records
+        return StackedSteps(tree, records, self._store, self._tell_evidence) if tree.passes_files else records
 
     def _outputs(self, attempt: Attempt, inputs: list[TaskInput]) -> list[object]:
         inputs = inputs and unpack_members(inputs)

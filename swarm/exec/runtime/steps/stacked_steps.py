@@ -64,7 +64,9 @@ class StackedSteps:
         tell: sends the evidence of an attempt.
     """
 
-    def __init__(self, tree: TaskTree, records: CallRecords, store: Path, tell: Callable[[bytes], None]) -> None:
+    def __init__(
+        self, tree: TaskTree, records: CallRecords, store: Path, tell: Callable[[bytes], None]
+    ) -> None:
         self._tell = tell
         self._tree = tree
         self._records = records

@@ -24,7 +24,9 @@ def with_unstarted(outputs: list[Output], trace: Trace, variables: Iterable[str]
     """
     names = (*map(sendable, unstarted(trace)), *[f"${name}" for name in variables])
     names += tuple([OUTSIDE_MARK + sendable(path) for path in trace.outside])
-    return [Output(one.digest, one.size, one.encoding, one.data, names, one.record) for one in outputs[:1]] + outputs[1:]
+    return [
+        Output(one.digest, one.size, one.encoding, one.data, names, one.record) for one in outputs[:1]
+    ] + outputs[1:]
 
 
 def lacked_variables(trace: Trace, root: Path, variables: Mapping[str, str]) -> list[str]:
