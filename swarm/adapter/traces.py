@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages
+from swarm.exec.runtime.reuse.node_files import programs_of, uses_packages
+from swarm.workspace.steps.task_record import NodeFile
 from swarm.workspace.tracing.builds import absent_here, build_of
 from swarm.workspace.tracing.judge import (
     DENIED,

@@ -15,7 +15,6 @@ from swarm.client.packages.project_files import header_lines
 from swarm.client.packages.pylock import read_pylock
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, object_path
-from swarm.exec.runtime.reuse.task_record import task_record_untrusted
 from swarm.net.transfer.pack_deltas import delta_untrusted
 from swarm.packages.locks import Lock, Plan, Wheel, read_lock
 from swarm.packages.platforms import Platform
@@ -33,6 +32,7 @@ from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, folder_name_untrusted, manifest_untrusted
 from swarm.workspace.steps.layers import layer_untrusted
 from swarm.workspace.steps.records import StepRecord, step_records_untrusted
+from swarm.workspace.steps.task_record import task_record_untrusted
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import empty_folder, reader, saved
 

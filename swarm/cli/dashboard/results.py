@@ -21,8 +21,7 @@ PREVIEW_SIZE_MAX: Final = 200
 
 def result_list(mesh: Mesh, job: str, search: str) -> Row:
     """Return the first tasks with results whose name contains `search`, and how many there are; blocks."""
-    listing = list_results(mesh, job, True)[1]
-    tasks = [results for results in listing if any([one.size for one in results])]
+    tasks = [results for results in list_results(mesh, job, True)[1] if any([one.size for one in results])]
     found = [results for results in tasks if search.casefold() in results[0].name.casefold()]
     rows = [
         {
@@ -70,7 +69,8 @@ def save_download(mesh: Mesh, job: str, task: str, folder: Path) -> Path:
         HttpError: there are no such results.
         SwarmError: they cannot be fetched or written.
     """
-    tasks = [results for results in list_results(mesh, job, True)[1] if task in ("", str(results[0].order))]
+    listing = list_results(mesh, job, True)[1]
+    tasks = [results for results in listing if task in ("", str(results[0].order))]
     root = folder / "results"
     saved = ResultFolder(root)
     row = job_row(asker(mesh), job)

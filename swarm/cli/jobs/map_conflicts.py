@@ -22,8 +22,8 @@ from swarm.trees.layout import steps_to
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
-    from swarm.exec.runtime.reuse.task_record import TaskRecord
     from swarm.workspace.steps.records import StepRecord
+    from swarm.workspace.steps.task_record import TaskRecord
 
 
 class _Run(NamedTuple):
@@ -84,8 +84,8 @@ def _runs(opened: Mesh, results: Listing) -> Iterator[_Run]:
 
 def _failed_runs(opened: Mesh, job: bytes, other: Result) -> Iterator[_Run]:
     """Yield the failed tasks of a job, given any archive of its results. They have returned no files."""
-    from swarm.exec.runtime.reuse.task_record import task_record_untrusted
     from swarm.wire.facts import completion_untrusted
+    from swarm.workspace.steps.task_record import task_record_untrusted
 
     names = {row["task"]: row["name"] for row in task_rows(opened, short(job)) if row["state"] == "failed"}
     resolve = _resolver(other.origins)
@@ -109,7 +109,7 @@ def _missed_by(record: TaskRecord) -> set[str]:
 
 def _resolver(origins: tuple[str, ...]) -> Callable[[str], str]:
     """Return what gives the name behind the links of another one, in the job's folder."""
-    from swarm.exec.runtime.reuse.task_record import behind_links
+    from swarm.workspace.steps.task_record import behind_links
 
     root = Path(*origins[:1])
     is_link = functools.lru_cache(1024)(lambda name: os.path.islink(f"{root}/{name}"))  # noqa: PTH114 - never raises

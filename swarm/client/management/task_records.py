@@ -11,11 +11,11 @@ from swarm.client.errors import Refused
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE
-from swarm.exec.runtime.reuse.task_record import TaskRecord, task_record_untrusted
 from swarm.wire.facts import Output, outputs_untrusted
 from swarm.wire.layer_views import Entries, index_untrusted
 from swarm.wire.step_outputs import has_step_outputs
 from swarm.workspace.steps.records import from_behind_task_record, step_records_untrusted
+from swarm.workspace.steps.task_record import TaskRecord, task_record_untrusted
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session

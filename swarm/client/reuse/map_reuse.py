@@ -40,8 +40,8 @@ from swarm.workspace.steps import layers
 
 if TYPE_CHECKING:
     from swarm.client.management.session import WorkSession
-    from swarm.exec.runtime.reuse.task_record import TaskRecord
     from swarm.wire.layer_views import Entries
+    from swarm.workspace.steps.task_record import TaskRecord
 
 _NOTHING: Final = Data(b"", ENCODING_RAW).payload()
 _OF_DELIVERY: Final = ("inputs", "times", "write", "record")

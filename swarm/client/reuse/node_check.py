@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.node_calls import NodeCalls, call_on
 from swarm.client.node_rows import why_not_callable
-from swarm.exec.runtime.reuse.node_files import NodeFile, present_versions
+from swarm.exec.runtime.reuse.node_files import present_versions
+from swarm.workspace.steps.task_record import NodeFile
 
 if TYPE_CHECKING:
     from swarm.client.management.session import WorkSession

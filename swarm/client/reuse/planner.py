@@ -17,18 +17,18 @@ from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
-from swarm.exec.runtime.reuse.task_record import watched_by
 from swarm.wire.facts import REUSED, Completion, Output, digest_of_inputs
 from swarm.wire.job_part import TaskSpec, data_output_untrusted
 from swarm.wire.layer_views import LayerIndex, condition_of
 from swarm.wire.messages import KIND_DATA, KIND_GROUP
 from swarm.wire.stacks import bulk_of, freed_size, is_freed
 from swarm.wire.step_outputs import has_step_outputs
+from swarm.workspace.steps.task_record import watched_by
 
 if TYPE_CHECKING:
     from swarm.client.reuse.earlier_runs import EarlierRuns, Run
-    from swarm.exec.runtime.reuse.task_record import TaskRecord
     from swarm.wire.layer_views import Entries
+    from swarm.workspace.steps.task_record import TaskRecord
 
 
 class Graph(NamedTuple):

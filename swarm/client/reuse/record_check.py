@@ -18,13 +18,13 @@ from swarm.exec.ipc.environment import Description, described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter
 from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import is_inferred, package_version
-from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, watched_by
 from swarm.packages.catalog import CATALOG_VARIABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import layer_untrusted
+from swarm.workspace.steps.task_record import INHERITED, TaskRecord, watched_by
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob

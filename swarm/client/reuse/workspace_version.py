@@ -14,10 +14,10 @@ from typing import Final, NamedTuple, final
 from swarm.client.specs.environments import workspace_entries, workspace_of
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.runtime.reuse.script_environment import is_written_by_script
-from swarm.exec.runtime.reuse.task_record import TaskRecord, behind_links, digest_of_names
 from swarm.wire.layer_views import FILE, REMOVED, encoded
 from swarm.workspace.manifest import WITHHELD, Entry
 from swarm.workspace.observations import digest_at, version_at, version_of
+from swarm.workspace.steps.task_record import TaskRecord, behind_links, digest_of_names
 
 
 class Unlisted(NamedTuple):

@@ -14,7 +14,6 @@ from swarm.client.specs.options import changed
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import attached, described
-from swarm.exec.runtime.reuse.task_record import is_results_folder
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.job_part import TaskOptions, TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA, KIND_PROGRAM, KIND_SCRIPT
@@ -24,6 +23,7 @@ from swarm.workspace.manifest import Manifest, manifest_untrusted
 from swarm.workspace.observations import digest_at, version_at
 from swarm.workspace.packs import MAGIC, manifest_in
 from swarm.workspace.project import Workspace
+from swarm.workspace.steps.task_record import is_results_folder
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.retrying.submissions import Submission

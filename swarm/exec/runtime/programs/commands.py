@@ -279,7 +279,7 @@ def _collect(
 
 
 def _record(context: TaskContext, command: Command, process: ProgramProcess) -> bytes:
-    from swarm.exec.runtime.reuse.task_record import record_of  # only maps need it
+    from swarm.exec.runtime.reuse.recording import record_of  # only maps need it
 
     layout = context.folder.layout()
     node_home = context.writer.store.parent

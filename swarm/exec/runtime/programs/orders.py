@@ -11,7 +11,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
 * ``snapshot``: that output is a snapshot (`swarm.wire.snapshots`), which also has its standard output;
-* ``record``: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`);
+* ``record``: its last output says what it has used (`swarm.workspace.steps.task_record`);
 * ``size``: 0 if output 0 is the number of bytes that it has streamed, in digits;
 * ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;

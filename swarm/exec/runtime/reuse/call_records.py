@@ -28,10 +28,9 @@ from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.listing_order import look_for_module
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
 from swarm.exec.runtime.reuse.client_data import needs_client
-from swarm.exec.runtime.reuse.node_files import HIDDEN, NodeFile, portable_name
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
+from swarm.exec.runtime.reuse.recording import record_of
 from swarm.exec.runtime.reuse.script_environment import package_version
-from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, behind_links, record_of, watched_by
 from swarm.exec.runtime.watcher.call_observer import shared_byte
 from swarm.exec.runtime.workspace.open_files import has_ip_socket
 from swarm.serialization.caching.fingerprint import script_objects
@@ -41,6 +40,15 @@ from swarm.wire.layer_views import LINK, Entries, encoded
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace.observations import Observations
 from swarm.workspace.paths import scratch_of
+from swarm.workspace.steps.task_record import (
+    HIDDEN,
+    INHERITED,
+    NodeFile,
+    TaskRecord,
+    behind_links,
+    portable_name,
+    watched_by,
+)
 
 _CACHED: Final = type(functools.cache(len))
 _OF_PYTHON: Final = ("__spec__", "__warningregistry__")

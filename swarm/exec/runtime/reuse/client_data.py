@@ -11,7 +11,7 @@ from swarm.workspace.folders.identity import shares_home
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.folders.task_tree import TaskTree
-    from swarm.exec.runtime.reuse.node_files import NodeFile
+    from swarm.workspace.steps.task_record import NodeFile
 
 
 def needs_client(tree: TaskTree, missed: Iterable[str], files: list[NodeFile]) -> bool:

@@ -7,37 +7,15 @@ import os
 import shutil
 import sys
 from pathlib import Path
-from typing import Final, NamedTuple
 
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.packages.import_hook import SETTINGS
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.workspace.folders.library_caches import is_of_library
+from swarm.workspace.steps.task_record import HIDDEN, NodeFile
 from swarm.workspace.tracing.builds import build_of
 from swarm.workspace.tracing.trace import Program, Trace
-
-HIDDEN: Final = "~/."
-"""How the names of settings and caches in the home folder begin."""
-
-
-class NodeFile(NamedTuple):
-    """A program, or any other path outside the work's folders.
-
-    Attributes:
-        name: of a program; else an absolute path, or in a packed record its :func:`portable_name`.
-        search: the folders in which a program was looked for, as in PATH; "" for any other path.
-        version: a program's build, or as :func:`version_at` returns it; "" if there was none.
-    """
-
-    name: str
-    search: str
-    version: str
-
-    def change(self) -> str:
-        """Return the reason to give if it is no longer so."""
-        what = f"the program {self.name!r}" if self.search else repr(self.name)
-        return f"{what} has changed, or its node is away"
 
 
 def programs_of(trace: Trace, search: list[str]) -> frozenset[NodeFile]:
@@ -63,12 +41,6 @@ def uses_packages(trace: Trace) -> bool:
     return any(
         [one.name.startswith("python") or _is_sent(one.path) or _is_own_python(one) for one in trace.programs]
     )
-
-
-def portable_name(path: str) -> str:
-    """Return a path with ``~`` if it is hidden in the home folder, so that any node can check it."""
-    name = path.removeprefix(os.path.expanduser(HIDDEN))  # noqa: PTH111 - it never raises
-    return path if name == path else HIDDEN + name
 
 
 def version_at(path: str) -> str:

@@ -1,8 +1,7 @@
-"""What a command has used. It is one more output of its task, so it lasts as long as the results do."""
+"""What a task has used. Executors write it beside the results, and clients compare it before a reuse."""
 
 from __future__ import annotations
 
-import functools
 import itertools
 import os
 import re
@@ -14,32 +13,45 @@ from typing import Any, Final, NamedTuple
 import msgpack
 
 from swarm.core.errors import DecodeError
-from swarm.exec.ipc.variables import NODE_VARIABLE
-from swarm.exec.runtime.reuse.node_files import (
-    NodeFile,
-    portable_name,
-    programs_of,
-    uses_packages,
-    version_at,
-)
-from swarm.trees.layout import Layout, is_within
 from swarm.wire.facts import digest_of
 from swarm.wire.layer_views import Entries, Watched, encoded
 from swarm.workspace.observations import (
-    UNREADABLE,
-    Observations,
     Seen,
-    digest_of_version,
     names_in,
-    unobserved,
 )
-from swarm.workspace.tracing.trace import Trace
 
-_HASHED_BYTES_MAX: Final = 256 * 1024
-"""Such a file may be restored with its content and time. For a larger one, the ctime counts too."""
 _PLAIN_BYTES_MAX: Final = 64 * 1024 * 1024
 INHERITED: Final = (-1,)
 """The version of a name that an earlier call has found in a layer."""
+
+
+HIDDEN: Final = "~/."
+"""How the names of settings and caches in the home folder begin."""
+
+
+class NodeFile(NamedTuple):
+    """A program, or any other path outside the work's folders.
+
+    Attributes:
+        name: of a program; else an absolute path, or in a packed record its :func:`portable_name`.
+        search: the folders in which a program was looked for, as in PATH; "" for any other path.
+        version: a program's build, or as :func:`version_at` returns it; "" if there was none.
+    """
+
+    name: str
+    search: str
+    version: str
+
+    def change(self) -> str:
+        """Return the reason to give if it is no longer so."""
+        what = f"the program {self.name!r}" if self.search else repr(self.name)
+        return f"{what} has changed, or its node is away"
+
+
+def portable_name(path: str) -> str:
+    """Return a path with ``~`` if it is hidden in the home folder, so that any node can check it."""
+    name = path.removeprefix(os.path.expanduser(HIDDEN))
+    return path if name == path else HIDDEN + name
 
 
 class TaskRecord(NamedTuple):
@@ -134,59 +146,6 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
         raise DecodeError(f"the record of a task is malformed: {error}") from None
 
 
-def record_of(
-    trace: Trace,
-    observed: Observations | None,
-    folder: Path,
-    given: Layout | None,
-    node_home: Path,
-    search: list[str],
-) -> TaskRecord:
-    """Return that of a command that has just ended in a folder, given its workspace's layout and its PATH."""
-    seen, layout = observed or unobserved(), given or Layout()
-
-    def inside(names: Iterable[str]) -> tuple[str, ...]:
-        return tuple(sorted([layout.own_name(name) for name in names if name[0] != "/"]))
-
-    obstacle = "they use the network" * seen.uses_network
-    if not (trace.is_complete and seen.is_complete) or trace.unknown_calls:
-        obstacle = "their node could not observe all that they did"
-    versions = {layout.own_name(name): one for name, one in seen.versions.items()}
-    small = [
-        one
-        for one in inside(seen.read - seen.written)
-        if 0 < sum(versions.get(one, ())[1:2]) <= _HASHED_BYTES_MAX
-    ]
-    digests = {name: digest_of_version(folder / name, versions[name]) for name in small}
-    # Programs count by their builds, and not by each place in which they were looked for.
-    missed = [one for one in seen.missed if one.rpartition("/")[0] not in search]
-    tested = [one for one in seen.tested if one[0] == "/" and not os.path.isdir(one)]  # noqa: PTH112 - never raises
-    outside = (
-        {*seen.read, *seen.listed, *tested, *missed} - seen.written - {one.path for one in trace.programs}
-    )
-    files = [
-        NodeFile(path, "", "" if path in seen.missed else version_at(path))
-        for path in outside
-        if path[0] == "/" and not any([is_within(path, one) for one in _own_folders(node_home)])
-    ]
-    sources = {".", *[name.rpartition("/")[0] or "." for name in versions if name.endswith(".py")]}
-    return TaskRecord(
-        os.environ.get(NODE_VARIABLE, ""),
-        obstacle,
-        inside(trace.read),
-        inside(trace.written),
-        inside(trace.replaced),
-        inside(seen.created),
-        dict(sorted(versions.items())),
-        {name: digest for name, digest in digests.items() if digest != UNREADABLE},
-        {layout.own_name(name): digest_of_names(one) for name, one in seen.listed.items() if name[0] != "/"},
-        tuple(sorted({*[one.rpartition("/")[2] for one in missed], *["*"] * bool(seen.listed)})),
-        tuple(sorted([*programs_of(trace, search), *files])),
-        uses_packages(trace),
-        {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
-    )
-
-
 def behind_links(folder: Path, names: Iterable[str]) -> list[str]:
     """Return the names to which some others lead, all relative to a folder."""
     top = os.path.realpath(folder)
@@ -211,8 +170,3 @@ def digest_of_names(names: Iterable[str]) -> bytes:
 def digest_of_modules(folder: Path) -> bytes:
     """Return a digest of the names of a folder's modules: an import that fails leaves no trace."""
     return digest_of_names([name for name in names_in(folder) if name.endswith(".py") and name[0] != "."])
-
-
-@functools.cache
-def _own_folders(node_home: Path) -> set[str]:
-    return {str(node_home), str(node_home.resolve()), str(Path(__file__).parents[3])}
