@@ -188,7 +188,8 @@ def _capturing(tree: TaskTree, printed: bytearray) -> Iterator[None]:
     finally:
         os.dup2(before, 1)
         os.close(before)
-    content = path.read_bytes()
+        content = path.read_bytes()
+        path.unlink()
     if not content.startswith(mark):
         raise wrong("the step has overwritten its output through /dev/stdout; append to that, as with >>")
     printed += content.removeprefix(mark)
