@@ -135,11 +135,11 @@ def test_a_node_runs_the_first_variant_that_fits_it_or_says_that_none_does(lapto
     laptop.run("cancel", job)
 
 
-def test_map_can_stop_at_the_first_failure_and_names_the_workspace(laptop):
+def test_map_can_stop_at_the_first_failure(laptop):
     words = ("--range", "1-50", "--fail-fast", "--json", "--", "cat", "forgotten.txt", "{}")
-    out, err = laptop.run("map", "--no-workspace", *words, code=1)
+    out, err = laptop.run("map", *words, code=1)
     assert json.loads(out)["tasks"] == {"total": 50, "done": 0, "failed": 1}
-    assert "workspace" in err
+    assert "forgotten.txt" in err
 
 
 def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(laptop):

@@ -234,3 +234,17 @@ def test_the_home_folder_sends_only_what_is_named_and_gets_the_files(project):
     assert (dag.folder / "report.txt").read_text() == "A,B"
     (dag.folder / "diary").write_text("private")
     assert "diary" not in dag.swarm("submit", "--command", "--", "ls")[0]
+
+
+def test_a_script_fans_out_beside_a_file_that_is_withheld(project):
+    dag = project("""
+        fan = networkx.DiGraph()
+        fan.add_node("copy", command="cp {} {.}.copy", for_files="*.csv")
+        with swarm.connect() as mesh:
+            mesh.run_graph(fan)
+    """)
+    (dag.folder / ".swarmignore").write_text("ignored")
+    (dag.folder / "ignored").write_text("stays here")
+    (dag.folder / "linked").symlink_to(__file__)
+    dag.swarm("submit", "dag.py")
+    assert dag.made()["raw.copy"] == "a,b"

@@ -33,9 +33,10 @@ def save_options(command: C) -> C:
         )
         command = refused(command)
     folder = click.Path(file_okay=False, path_type=Path)
-    save = click.option("--save", type=folder, metavar="DIR", help="Save the results as DIR/TASK/FILE.")
+    elsewhere = "Save the files as DIR/FILE; without the workspace, as DIR/TASK/FILE."
+    save = click.option("--save", type=folder, metavar="DIR", help=elsewhere)
     flat = "Save each output as one numbered file in DIR; directories are tar archives."
-    merged = "Save the files of all tasks in one tree, as DIR/FILE."
+    merged = "Without the workspace, save the files of all tasks in one tree too."
     tree = click.option("--tree", "is_tree", is_flag=True, help=merged)
     return save(tree(click.option("-o", "--output", type=folder, metavar="DIR", help=flat)(command)))
 

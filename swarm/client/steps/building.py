@@ -56,6 +56,7 @@ class Steps:
         self._job = job
         self._builder = job.builder
         self._folder = folder
+        self._is_copy = isinstance(folder, Path)
         self._is_checked = is_checked
         self._has_home = has_home
         self._plain = job.builder.environment
@@ -197,13 +198,13 @@ class Steps:
 
     def _workspace(self) -> Workspace:
         if isinstance(self._folder, Path):
-            self._folder = Workspace(self._folder, detached=True)  # which is only listed
+            self._folder = Workspace(self._folder)  # a detached one would read the files, also withheld ones
         return self._folder
 
     def _read(self, name: str) -> Data | None:
         """Return a submitted file as an input; None if it is sent ahead, or stays until a task opens it."""
         workspace = self._workspace()
-        if workspace.is_detached or (path := workspace.path_on_demand(name)) is None:
+        if self._is_copy or workspace.is_detached or (path := workspace.path_on_demand(name)) is None:
             return None
         entry = workspace.entries()[name]
         with contextlib.suppress(ConfigError):  # a task that opens it then hears why
