@@ -78,7 +78,7 @@ from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
-from swarm.wire.job_part import ALLOWS_FAILURE
+from swarm.wire.job_part import ALLOWS_FAILURE, ALONE
 from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
@@ -363,7 +363,7 @@ class Mesh:
         is_alone = detach or id is not None
         if is_alone:
             self._prepare_to_leave(detach)
-        more = None if is_alone else caller()
+        more = {ALONE: True} if is_alone else caller()
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
         keep, job.builder.is_detached, job.is_graph = list(keep), is_alone, True
         chosen: dict[Hashable, None] = {}

@@ -33,6 +33,7 @@ from swarm.scheduler.replication.snapshots import result_head
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
+from swarm.wire.job_part import ALONE
 from swarm.wire.messages import ENCODING_RAW, JOB_ENDED, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 from swarm.wire.step_outputs import has_step_outputs
@@ -75,7 +76,7 @@ class Archivist(Owner):
     def note_end(self, job: Job, is_watched: bool, now: float) -> None:
         """Take that a job has ended. A Python client that waits gets the small values by that.
 
-        Nobody can ask for the values of a script's jobs once it has succeeded.
+        Nobody can ask for the values of a script's jobs once it has succeeded, unless they are detached.
         """
         is_asked = keep_of(job, self._config) > 0 and not job.tasks.packed_count  # those take long to read
         kinds = [task.spec.kind for task in job.tasks.unpacked()] if is_asked else []
@@ -83,7 +84,7 @@ class Archivist(Owner):
             self._unfetched[job.job] = _results_of(job)
         if job.is_single() and not (job.failed or job.cancelled or job.is_session):
             for other in self._jobs.values():
-                if other.script == job.job and other.life[0] and other.verdict:
+                if other.script == job.job and other.life[0] and other.verdict and ALONE not in other.meta:
                     self._note_fetched(other.job, now)
 
     def let_go(self, job: Job, now: float) -> float:

@@ -5,9 +5,10 @@ import random
 import networkx
 import pytest
 
-from swarm.core.ids import GATHERED
+from swarm.core.ids import GATHERED, short
 from swarm.wire.codec import pack
 from swarm.wire.facts import REUSED, Completion, Output, digest_of, digest_of_inputs
+from swarm.wire.job_part import ALONE
 from swarm.wire.layer_views import FILE, Watched, condition_of, packed_index, positions_in
 from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import (
@@ -20,7 +21,7 @@ from swarm.wire.messages import (
     REPORT_WANTED,
 )
 from swarm.wire.stacks import freed, is_freed, stack_untrusted
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, output_of, part, task
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, output_of, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv, keep
 
 SIZE = 10_000_000
@@ -232,3 +233,15 @@ def test_each_task_gets_the_last_versions_whatever_is_lost(seed):
     last = {name: index for index, some in enumerate(names) for name in some}
     assert set(steps.stored()) >= set(last.values())
     assert len(steps.stored()) <= 6
+
+
+@pytest.mark.parametrize("meta", [{}, {ALONE: True}])
+def test_the_graph_of_a_script_that_has_succeeded_gives_way_unless_it_is_detached(meta):
+    env = SchedulerEnv(1, cores=2.0)
+    env.submit(part(task(kept=True)), OTHER_JOB)
+    (script,) = env.take_given(1)
+    env.submit(part(task(kept=True), parent=short(OTHER_JOB), session_number=1, life=0, **meta))
+    env.done(*env.take_given(1))
+    assert env.records.archived.fetched() == []
+    env.done(script)
+    assert env.records.archived.fetched() == ([] if meta else [JOB])
