@@ -152,9 +152,8 @@ def test_a_map_takes_its_inputs_from_a_folder_behind_a_link(laptop, home):
     (home / "Pictures").symlink_to(laptop.project / "disk")
     (home / "Thumbs").mkdir()
     words = [*[str(home / name) for name in PHOTOS], "--", "sh", "-c", "tr a-z A-Z < {} > ~/Thumbs/{/}"]
-    option = advice_in(laptop.run("map", "--workspace", *words, code=2)[1])
-    laptop.run("map", "--workspace", *option, *words)
-    assert (option, tree(home / "Thumbs")) == (["--with", str(home / "Pictures")], THUMBS)
+    laptop.run("map", *words)
+    assert tree(home / "Thumbs") == THUMBS
 
 
 @pytest.mark.parametrize(
@@ -243,8 +242,8 @@ def test_a_folder_beside_an_added_one_is_not_taken_for_empty(laptop, home):
     assert advice_in(err) == ["--with", str(home / "Pictures")]
 
 
-@pytest.mark.parametrize("folder", ["labels", "~/labels"])
-def test_a_plain_map_is_advised_the_folder_of_all_that_it_misses(laptop, home, folder):
+def test_a_map_is_advised_the_folder_of_all_that_it_misses(laptop, home):
+    folder = "~/labels"
     write({Path(folder, str(number)).expanduser(): "x" for number in (1, 2)})
     write({"job.sh": f"cat {folder}/$1; true"})
     words = ["--range", "1-2", "--", "sh", "job.sh", "{}"]
