@@ -73,7 +73,7 @@ KEYS_MAX: Final = 50_000
 REUSE: Final = "reuse"
 """In the meta of part 0 of a script, or of a graph with identities: see `swarm.client.reuse`."""
 RECORD: Final = "record"
-"""In a program's payload: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`).
+"""In a program's payload: its last output says what it has used (`swarm.workspace.steps.task_record`).
 It is the last key, so a leader need not decode the payload."""
 _RECORD_ENDING: Final = pack({RECORD: True})[1:]
 TASKS_MAX: Final = 2_000_000
