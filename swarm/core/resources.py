@@ -211,6 +211,7 @@ def _is_name(name: str) -> bool:
 def waiting_places(memory_bytes: int) -> int:
     """Return how many tasks may wait for others on a node that offers so much memory: 8 to 768.
 
-    Each is a process with about 15 MB of its own and a session with the node, which serves 1,000 of those.
+    Each is a process with about 15 MB of its own, a watcher as large, and a session with the node,
+    which serves 1,000 of those.
     """
-    return min(max(memory_bytes // (16 * 1024 * 1024), 8), 768)
+    return min(max(memory_bytes // (32 * 1024 * 1024), 8), 768)

@@ -78,9 +78,7 @@ def test_commands_and_workflows_take_a_quorum(nodes):
         '[[tasks]]\nid = "a"\ncommand = ["sh", "-c", "echo same; echo $$"]\n'
         'quorum = 2\ncompare = "first.py"\n'
     )
-    assert "same" in json.dumps(
-        finished_json(run(node, "submit", "--no-workspace", "--json", "flow/flow.toml"))
-    )
+    assert "same" in json.dumps(finished_json(run(node, "submit", "--json", "flow/flow.toml")))
     (folder / "items").write_text("1\n2\n")
     words = ("--quorum", "3", "--tolerance", "1e-3", "--lines", "items", "--", "sh", "-c", "echo {}.00000$$")
     assert "2.00000" in finished_well(run(node, "map", *words))

@@ -18,9 +18,10 @@ from swarm.exec.runtime.start_errors import is_shortage, why_not_started
 from swarm.serialization.serialize import load_value
 from swarm.validators import Script, equal
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.facts import Output
-from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
+from swarm.wire.facts import Output, digest_of
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, ENCODING_STEP
 from swarm.wire.validation import DIFFERENT, EQUAL, UNDECIDED, verdict_output
+from swarm.workspace.steps.layers import as_archive, combined, layer_untrusted
 
 TRY_LATER: Final = 3
 """The exit status by which a validator script of BOINC says that it could not judge at present."""
@@ -37,8 +38,8 @@ def run_comparison(payload: bytes, inputs: list[TaskInput], folder: Path) -> lis
     """
     order: Any = unpack_untrusted(payload)
     packed, count, keys, attempts, durations_s = order
-    sides = [inputs[:count], inputs[count : 2 * count]]
     try:
+        sides = [_with_files(inputs[:count]), _with_files(inputs[count : 2 * count])]
         comparer = load_value(packed[1:], packed[0]) if packed else equal
         is_check = keys[0] == keys[1]
         program = (comparer.init if is_check else comparer.compare) if isinstance(comparer, Script) else None
@@ -52,6 +53,17 @@ def run_comparison(payload: bytes, inputs: list[TaskInput], folder: Path) -> lis
     except (Exception, SystemExit) as error:
         verdict, message = UNDECIDED, f"the comparison raised {type(error).__name__}: {error}"
     return [verdict_output(keys[0], keys[1], verdict, sendable(" ".join(message.split())[:MESSAGE_MAX]))]
+
+
+def _with_files(outputs: list[TaskInput]) -> list[TaskInput]:
+    """Return the outputs of a run, with one directory of its other files in place of a step's last two."""
+    if outputs[-1].encoding != ENCODING_STEP:
+        return outputs
+    *own, layer, _records = outputs
+    declared = {output.digest for output in own}
+    changes = [change for change in layer_untrusted(layer.source()) if change.digest not in declared]
+    archive = b"".join(as_archive(combined(changes)))
+    return [*own, TaskInput([digest_of(archive), ENCODING_DIRECTORY, archive, None], Path())]
 
 
 def _call(compare: Any, firsts: list[TaskInput], seconds: list[TaskInput]) -> int:
