@@ -33,7 +33,7 @@ class FolderEvents:
 
     def __init__(self, is_wanted: bool = True) -> None:
         self.descriptor = -1
-        if is_wanted and sys.platform.startswith(("linux", "android")):
+        if is_wanted and hasattr(os, "O_NONBLOCK") and sys.platform.startswith(("linux", "android")):
             self._library = ctypes.PyDLL(None)
             self._buffer = ctypes.create_string_buffer(_READ_BYTES.value)
             self.descriptor = self._library.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)

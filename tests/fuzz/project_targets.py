@@ -28,6 +28,7 @@ from swarm.trees.originals import Original, pack_originals, read_originals
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.lent_calls import LentCalls
+from swarm.wire.stacks import Delivery, Stack, packed_stack, stack_untrusted
 from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, folder_name_untrusted, manifest_untrusted
 from swarm.workspace.steps.layers import layer_untrusted
@@ -234,6 +235,13 @@ PROJECT_TARGETS = [
     ),
     reader(
         "layer", _layer, [pack([[[0, 0], "a", 0, 0o644, 0, 7, b"digest", [], 0]])], (DecodeError,), MSGPACK
+    ),
+    reader(
+        "stack",
+        stack_untrusted,
+        [packed_stack(Stack(5, 1, 7), [Delivery(2, 1, b"token", b"digest")])],
+        (DecodeError,),
+        MSGPACK,
     ),
     reader("folder-name", _folder_name, [MANIFEST], (), MSGPACK),
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),

@@ -134,7 +134,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.imported,
             record.of_imports,
             record.read_back,
-            *record.wildcards.values(),
+            *dict(record.wildcards).values(),
             *record.node_files,
         ]
         if {*map(type, tables)} != {dict} or {*map(type, [*lists, *record.versions.values()])} != {tuple}:
