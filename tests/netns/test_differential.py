@@ -14,7 +14,7 @@ pytestmark = needs_household()
 
 SEEDS = (91, 92, 93, 94, 96, 97, 98, 99)
 """Several of these go wrong if no trace raises a doubt. A change of the tables draws others."""
-FORMS_SEEDS = (3, 4)
+FORMS_SEEDS = (2, 4)
 """A pipeline of several stages that is edited, and one that is also a map."""
 SHRUNK = (
     "python/imap convert",

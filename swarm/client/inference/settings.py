@@ -24,6 +24,8 @@ _OF_LOGIN_OR_HARDWARE: Final = (
     r"|USER|USERNAME|USERPROFILE|LOGNAME|OLDPWD|SHLVL|TERM|(WAYLAND_)?DISPLAY|LANG|LC_CTYPE|OS|TZ|TZDIR"
     r"|(LOCAL)?APPDATA|NUMBER_OF_PROCESSORS"
 )
+_SCRIPT: Final = re.compile(rb"(?<![\w./+-])[\w.+-][\w./+-]{0,200}\.(?:py|sh|bash|[rR]|pl|rb|js|lua|jl)\b")
+"""The relative path of a script that the code may start."""
 _END_BYTES: Final = 256 * 1024
 """So much of each end of a large pickle is searched."""
 _SEEN_MAX: Final = 1024
@@ -81,6 +83,11 @@ class Settings:
             self._seen.add(environment)
             texts += sources_of(environment).values()
         text = b"\0".join([one[:_END_BYTES] + one[_END_BYTES:][-_END_BYTES:] for one in texts])
+        if scripts := set(_SCRIPT.findall(text)) - self._seen:
+            from swarm.trees.scripts import script_texts  # most programs start no script
+
+            self._seen |= scripts
+            text = b"\0".join([text, *script_texts(sorted(map(os.fsdecode, scripts)))])
         if text:
             self._search(text, environment, set())
         if not self._zone and not (is_utc() and self._is_mesh_utc()):

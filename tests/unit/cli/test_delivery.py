@@ -42,6 +42,7 @@ class FakeMesh:
 def test_only_results_that_are_all_saved_or_printed_are_reported(tmp_path, role, how, total, is_told):
     mesh = FakeMesh(role, how == "lost")
     job = SimpleNamespace(job=JOB, counts=(total, 1, 0, 0), reason="copying", is_finished=bool)
+    job.table = SimpleNamespace(bare=None)
     save = None if how in ("left", "printed") else tmp_path
     Delivery(save, None, False, is_tree=how == "tree", printed=[0] * (how == "printed")).keep_up(mesh, job)
     assert mesh.saved == [{"job": JOB, "tasks": 1}] * is_told

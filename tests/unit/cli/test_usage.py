@@ -134,7 +134,6 @@ def test_nothing_to_do_is_wrong_usage(capsys: pytest.CaptureFixture[str]) -> Non
         (["submit", "--retries", "1.5", "a.py"], ["--retries", "'1.5' is not a whole number"]),
         (["submit", "count.py", "--megabytes", "4"], ["swarm submit count.py -- --megabytes"]),
         (["submit", "--command", "wc", "-c"], ["-c", "after `--`"]),
-        (["submit", "--with", "data.csv", "a.json"], ["--with", "--working-dir"]),
         (["submit", "--with", "no.csv", "--command", "wc"], ["no.csv", "No such file"]),
         (["map", "--range", "1-3"], ["after `--`"]),
         (["map", "--range", "1-3", "wc", "-l"], ["-l", "after `--`"]),

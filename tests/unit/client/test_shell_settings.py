@@ -107,3 +107,14 @@ def test_the_opcodes_of_a_pickle_name_no_variable(setenv, value, sent):
         settings = Settings(lambda: True)
         settings.note(b"", [], [Data(data, ENCODING_PICKLE, "function")])
         assert settings.current() == sent
+
+
+def test_the_scripts_that_code_starts_name_variables_too(setenv, tmp_path, monkeypatch):
+    setenv(RATE="7", SHADE="green", OTHER="1")
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "step.sh").write_text("echo $RATE; python inner.py\n")
+    (tmp_path / "inner.py").write_text("import os\nprint(os.getenv('SHADE'))\n")
+    (tmp_path / "table.csv").write_text("OTHER\n")
+    settings = Settings(lambda: True)
+    settings.note(b"", [pickle.dumps(["sh step.sh", "table.csv"])])
+    assert settings.current() == {"RATE": "7", "SHADE": "green"}

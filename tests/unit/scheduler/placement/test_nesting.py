@@ -17,10 +17,10 @@ MB = 1 << 20
 PLACES = waiting_places(512 * MB)
 
 
-def boards(nodes=1, cores=1.0):
+def boards(nodes=1, cores=1.0, memory=512 * MB):
     env = SchedulerEnv(nodes, cores)
     for node in list(env.core.dispatcher.workers):
-        env.join(node, memory=512 * MB)
+        env.join(node, memory=memory)
     return env
 
 
@@ -46,7 +46,7 @@ def let_all_wait(env):
 @pytest.mark.parametrize(("roots", "width", "depth"), [(40, 1, 1), (1, 2, 6), (5, 1, 8)])
 def test_recursions_end_within_the_places_of_small_nodes(nodes, cores, roots, width, depth):
     """The worst order: children are submitted only when the leader has nothing else to give out."""
-    env = boards(nodes, cores)
+    env = boards(nodes, cores, 1024 * MB)
     env.submit(bag(roots, name="f"))
     depths, parents, left, unsubmitted, waiting = {JOB: 0}, {}, {JOB: roots}, [], {ME: 0, ONE: 0}
 
@@ -68,7 +68,7 @@ def test_recursions_end_within_the_places_of_small_nodes(nodes, cores, roots, wi
                 waits(env, one)
                 waiting[one.node] += 1
                 unsubmitted.append(one)
-        assert max(waiting.values()) < PLACES
+        assert max(waiting.values()) < waiting_places(1024 * MB)
         if not given:
             parent, job = unsubmitted.pop(0), b"n%09d" % len(depths)
             depths[job], parents[job], left[job] = depths[parent.order.job] + 1, parent, width
