@@ -6,9 +6,12 @@ import time
 import pytest
 import trio
 
+from swarm.exec.ipc.environment import Attachment, Description
 from swarm.wire.codec import pack
 from swarm.wire.messages import KIND_PROGRAM
 from swarm.wire.orders import Assignment
+from swarm.workspace.manifest import Header, Manifest
+from swarm.workspace.packs import pack_start
 from tests.integration.exec.core_harness import JOB, core_on_pool
 from tests.worker_audit import check_worker
 
@@ -19,7 +22,12 @@ SPIN = "awk 'BEGIN { while (1); }'"
 
 def command(script, task=0, attempt=1):
     payload = pack({"argv": ["sh", "-c", script], "created": 0})
-    return Assignment(JOB, task, attempt, KIND_PROGRAM, f"task {task}", None, payload, [], 1, 1.0, 0, 60.0)
+    # Only a command in a workspace is traced.
+    files = Attachment(files=pack_start(Manifest(Header(), {}, {}).packed()))
+    environment = files.packed_with(Description({}, b"", [], [], b"w" * 16, True).packed())
+    return Assignment(
+        JOB, task, attempt, KIND_PROGRAM, f"task {task}", None, payload, [], 1, 1.0, 0, 60.0, 0, environment
+    )
 
 
 def until(flag):
