@@ -21,6 +21,7 @@ from swarm.scheduler.leader.outcomes import take_success
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import ASSIGN, KIND_PROGRAM, OBJECT_WANTED
 
 NODES, CORES, WIDTH = 64, 4, 500
@@ -48,7 +49,9 @@ def decisions_per_s(count: int, shape: str) -> tuple[float, float]:
     """Return the tasks placed in a second of processor time, and the share of the cores kept busy."""
     dispatcher = Dispatcher(SchedulerConfig(bandwidth_bytes_s=RATE_BYTES_S))
     for number in range(NODES):
-        dispatcher.update_worker(number.to_bytes(16, "big"), {"cores": CORES}).has_reported = True
+        dispatcher.update_worker(
+            number.to_bytes(16, "big"), {"cores": CORES, "level": LEVEL}
+        ).has_reported = True
     job, size, rng = _job(count, shape, dispatcher), SHAPES[shape][1], random.Random(1)
     outputs = [Output(bytes(16), size, 0, bytes(size) if size < 1000 else None)]
     events: list[tuple[float, bytes, int, int, float]] = []  # when, node, task, attempt (0: a copy), run time

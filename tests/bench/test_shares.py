@@ -10,6 +10,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.outcomes import take_success
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion
+from swarm.wire.levels import LEVEL
 from tests.unit.scheduler.scheduler_builder import bag, output_of
 
 NODES, CORES, MEASURED = 16, 4, 3000
@@ -19,7 +20,7 @@ def seconds_per_task(submitters: int, size: int, task_s: float) -> float:
     """CPU time of the leader for one task of a full mesh, with a pass after each report of a node."""
     dispatcher = Dispatcher(SchedulerConfig())
     for number in range(NODES):
-        dispatcher.update_worker(bytes([number]) * 16, {"cores": CORES}).has_reported = True
+        dispatcher.update_worker(bytes([number]) * 16, {"cores": CORES, "level": LEVEL}).has_reported = True
     dispatcher.estimates.observe("t", task_s, 1.0)
     jobs = {}
     for number in range(submitters):

@@ -28,6 +28,7 @@ from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of_inputs
+from swarm.wire.levels import LEVEL, LEVEL_FACT
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, ENCODING_RAW, OBJECT_WANTED, RETRACT
 from swarm.wire.orders import assignment_untrusted, attempts_untrusted, wanted_objects_untrusted
 
@@ -74,7 +75,8 @@ class SwarmPlacement:
         for number, machine in enumerate(view.workers):
             node = number.to_bytes(NODE_ID_SIZE, "big")
             self._numbers[node] = number
-            worker = self._dispatcher.update_worker(node, {"cores": machine.cpus, "speed": machine.speed})
+            facts: dict[str, object] = {"cores": machine.cpus, "speed": machine.speed, LEVEL_FACT: LEVEL}
+            worker = self._dispatcher.update_worker(node, facts)
             worker.has_reported = True
             if self._is_told:
                 self._experience.links.set_rate(node, True, float(machine.up_bytes_s))

@@ -22,7 +22,7 @@ def test_a_class_keeps_the_key_that_follows_from_its_definition():
 
     pickling = GraphPickling()
     with pickling.active():
-        may_need_trace([types.SimpleNamespace(attributes={"task": lambda: Point(1)})])
+        may_need_trace([types.SimpleNamespace(is_command=bool, attributes={"task": lambda: Point(1)})])
         digest = pickling.digest_of_class(Point)
     assert digest
     assert key_of_class(Point).startswith(digest)
@@ -38,7 +38,7 @@ def test_a_library_that_starts_programs_needs_a_trace(tmp_path, text, needs_trac
 import types
 from drawing import render
 from swarm.client.steps.foresight import may_need_trace
-print(may_need_trace([types.SimpleNamespace(attributes={"task": lambda: render()})]))
+print(may_need_trace([types.SimpleNamespace(is_command=bool, attributes={"task": lambda: render()})]))
 """
     variables = {**os.environ, "PYTHONPATH": str(package.parent)}
     output = subprocess.check_output([sys.executable, "-c", script], env=variables, cwd=tmp_path, text=True)
