@@ -474,3 +474,18 @@ with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stdout(io.Stri
     table = report()
 print(table, end="")
 """
+
+
+def test_a_fan_out_with_empty_batches_is_reused_until_it_has_a_new_match(project):
+    flow = {
+        "nodes": [
+            {"id": "first", "command": "echo 1 > first.in"},
+            {"id": "each", "command": "cp {} out/{.}", "for_files": "*.in", "needs": ["first"], "batches": 4},
+            {"id": "join", "command": "cat out/*", "needs": ["each"]},
+        ]
+    }
+    project.write({"flow.json": json.dumps(flow), "out/0": "0\n"})
+    assert project.run("submit", "--reuse", "flow.json").out == "0\n1\n"
+    assert "reused 6 of 6 tasks" in project.run("submit", "--reuse", "flow.json").err
+    project.write({"second.in": "2\n"})
+    assert project.run("submit", "--reuse", "flow.json").out == "0\n1\n2\n"

@@ -107,7 +107,7 @@ class CommandStep:
                 error.records += MAY_LACK_EDGE
             raise
         finally:
-            self._attempt.trace = functools.reduce(_joined, self._traces) if self._traces else Trace()
+            self._attempt.trace = functools.reduce(_joined, self._traces or [Trace(is_complete=True)])
             self._tree.untraced(remove_folder, self._finished)
         return with_unstarted(outputs, self._attempt.trace)
 
