@@ -25,6 +25,8 @@ _NEW_FOLDER: Final = 1 << 10
 _READ_BACK: Final = 1 << 11
 _UPDATED: Final = 1 << 12
 """It was opened as a database is, so the program would have gone on with any content."""
+_SOUGHT: Final = 1 << 13
+"""It was missed twice, or by an attempt to remove it."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)
@@ -79,7 +81,7 @@ class TaskObserver:
             elif request.given:
                 if request.given.endswith(UNOBSERVED):
                     self._unobserved = request.pid
-                elif request.pid == self._unobserved and request.flags & os.O_DIRECTORY:
+                elif request.pid == self._unobserved and request.action == OPEN:
                     self._unobserved = -1
                 self._note_path(request)
         except OSError:  # the caller has died, or has passed a bad descriptor
@@ -127,6 +129,8 @@ class TaskObserver:
         if use and "/__pycache__" not in path:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
             before = self._uses.get(name, 0)
+            if use & _MISSED and (before & _MISSED or use & _WRITTEN):
+                use |= _SOUGHT
             if use & _READ and before & (_CREATED | _UPDATED) == _CREATED:
                 use |= _READ_BACK
             if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
@@ -162,10 +166,18 @@ class TaskObserver:
         )
 
     def begun(self) -> tuple[list[str], list[str]]:
-        """Return the new files in the task's folder that it would not have emptied, and the new folders."""
+        """Return the new files in the task's folder that it would not have emptied, and the new folders.
+
+        A folder that it has looked for is left out, since it might have emptied one that was there. Only
+        `os.makedirs` may look once for a parent.
+        """
         uses = {name: use for name, use in self._uses.items() if use & _CREATED and name[0] != "/"}
         files = [name for name, use in uses.items() if not use & (_EMPTIED | _NEW_FOLDER)]
-        return files, [name for name, use in uses.items() if use & _NEW_FOLDER]
+        folders = {name: use for name, use in uses.items() if use & _NEW_FOLDER}
+        parents = set(map(os.path.dirname, folders))
+        return files, [
+            name for name, use in folders.items() if not use & (_SOUGHT if name in parents else _MISSED)
+        ]
 
     def read_back(self) -> list[str]:
         """Return the new files in the task's folder that it has read after it had written them."""

@@ -156,6 +156,7 @@ class Delivery:
         """Save the files of some steps, unless the `whole` graph lacks an edge; raises SwarmError."""
         if not (steps := _steps_among(tasks)):
             return
+        from swarm.client.management.destinations import destination_of
         from swarm.client.steps.results import kept_as_it_was
         from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
 
@@ -175,7 +176,9 @@ class Delivery:
             tree = ResultTree(self.save, math.inf if is_own else self.submitted_at)
             kept = kept_as_it_was(scratch_files(records), self.save)
             names = {change.name for some in results.changes(steps) for change in some}.difference(kept)
-            for archive in results.archives(steps, self.save, names):
+            recorded = destination_of(short(steps[0].job))  # `swarm results --save` takes the present
+            submitted_at = min(self.submitted_at, recorded.submitted_at) if recorded else 0.0
+            for archive in results.archives(steps, self.save, names, submitted_at):
                 tree.save(replace(archive, origins=origins))
             self._unrelocated = results.unrelocated(steps)
 

@@ -63,7 +63,7 @@ class SavedChanges:
                 for name in run.seen.keys() & self.own - self._appends.keys():
                     seen = run.seen[name]
                     is_input = seen.is_read and seen.version[1:] and not seen.is_inherited
-                    if is_input and digest_at(root / name) != seen.digest:
+                    if is_input and (not seen.digest or digest_at(root / name) != seen.digest):
                         self.consumed[name].add(step.name)
 
     def refuse_second_change(self, running: set[str]) -> None:

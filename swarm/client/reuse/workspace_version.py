@@ -121,6 +121,8 @@ class WorkspaceVersion:
         if entry is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
             return all([parent.is_folder for parent in above])  # else a link may lead to it
+        if not before and entry.is_folder and name in self._saved:
+            return True
         path, version = self._root / name, version_of(entry)
         if before == version or (before and path == self._script and name not in record.read):
             return True  # a traceback tests the script, and so does `Path(__file__).resolve()`

@@ -171,16 +171,15 @@ class StepResults:
         last = layers.combined(itertools.chain(*self.changes(steps))) if found else {}
         return sorted({name for order, name in found if name not in last or last[name][0].order <= order})
 
-    def archives(self, steps: list[Result], root: Path, names: set[str] | None = None) -> Iterator[Result]:
+    def archives(
+        self, steps: list[Result], root: Path, names: set[str], submitted_at: float
+    ) -> Iterator[Result]:
         """Yield what is to be saved in a folder, as the results of a map's tasks.
 
         One has the last version of each file. Appends stay with their tasks, so each is saved only once.
-        Given some `names`, all others are left out.
+        All but the `names` are left out. The job was submitted at a `time.time`.
         """
-        changes = [
-            [change for change in some if names is None or change.name in names]
-            for some in self.changes(steps)
-        ]
+        changes = [[change for change in some if change.name in names] for some in self.changes(steps)]
         every = [change for some in changes for change in some]
         runs = {run.order: run for one in steps for run in self.records(one)}
         histories, last = layers.histories(every), layers.combined(every)
@@ -196,7 +195,9 @@ class StepResults:
             if is_saved and all([runs[one.order].is_reused for one in parts]):
                 continue  # it keeps its time
             files[name] = parts
-            if original := _original_of(parts, root / name, at >= 0):
+            # What a reused step has found at a name is outdated. It replaces what this job was given.
+            is_given = runs[parts[0].order].is_reused and _is_older(root / name, submitted_at)
+            if original := _original_of(parts, root / name, at >= 0 or is_given):
                 originals[name] = original
                 doubts.update(
                     [pair for one in histories[name] if at < 0 for pair in runs[one.order].doubts.items()]
@@ -258,6 +259,10 @@ def _archive(
 ) -> Result:
     pieces = functools.partial(layers.as_archive, files, originals, doubts)
     return replace(step, encoding=ENCODING_DIRECTORY, data=None, pieces=pieces)
+
+
+def _is_older(path: Path, time_s: float) -> bool:
+    return path.is_file() and max(path.lstat().st_mtime, path.lstat().st_ctime) < time_s
 
 
 def _original_of(parts: list[Change], path: Path, is_own: bool) -> Original | None:

@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, final
+from typing import TYPE_CHECKING, Any, cast, final
 
 from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say
@@ -55,6 +55,7 @@ class FileSaver:
         self._folder = folder
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(self._mesh)
+        self._submitted_at = cast("float", job.meta.get("submitted_at", 0.0))
         self._saved_tasks: set[int] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
 
@@ -137,7 +138,7 @@ class FileSaver:
         """Save some names among the user's own files."""
         root = workspace.root
         writer = ResultWriter(root, _say, Home(default_home()).saved, before_change=workspace.preserve)
-        for archive in self._results.archives(steps, root, names) if names else ():
+        for archive in self._results.archives(steps, root, names, self._submitted_at) if names else ():
             with Staged(root) as staged:
                 stage_result(archive, "", staged)
                 new = [entry.name for entry in staged.entries() if not os.path.lexists(root / entry.name)]

@@ -48,13 +48,13 @@ class Listings:
         self._causes: dict[int, str] = {}
         self._globs: list[str] = []
 
-    def note_path(self, thread: int, path: str, opens_folder: bool) -> None:
+    def note_path(self, thread: int, path: str, is_open: bool) -> None:
         """Take the path of any other system call."""
         if path.endswith(UNOBSERVED):
             self._causes[thread] = "import"
         elif path == f"{_MARK}begin":
             self._causes[thread] = "glob"
-        elif path == f"{_MARK}end" or (opens_folder and self._causes.get(thread) == "import"):
+        elif path == f"{_MARK}end" or (is_open and self._causes.get(thread) == "import"):
             self._causes.pop(thread, None)
         elif path == f"{_MARK}started":  # until then, a Python has only imported
             self._found = {

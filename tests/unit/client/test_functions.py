@@ -10,9 +10,9 @@ import cloudpickle
 import pytest
 
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.notices import stall_notice
 from swarm.client.jobs.task_errors import fresh
 from swarm.core.errors import SwarmError
+from swarm.serialization.source.python_needs import explain_need
 from swarm.wire.messages import KIND_PYTHON
 from tests.unit.client.client_harness import FakeOwner, arguments, call, take
 
@@ -53,9 +53,7 @@ def test_futures_in_closures_are_inputs_too(job: ClientJob) -> None:
     assert function(*rest) == ({"k": [("input", 0)]}, 5)
 
 
-def test_functions_without_source_are_pinned_to_this_python(
-    job: ClientJob, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_functions_without_source_are_pinned_to_this_python(job: ClientJob) -> None:
     space: dict[str, Any] = {"__name__": "__main__"}
     exec("def lost(): return None", space)
 
@@ -66,9 +64,8 @@ def test_functions_without_source_are_pinned_to_this_python(
     tasks = take(job).tasks
     assert [tasks[future.task].options.python[:2] for future in held] == ["3.", "", ""]
     assert job.builder.task_name(held[2].task) == "max"
-    monkeypatch.setattr(stall_notice, "STALL_S", 0.0)
-    job.standstill.look("waiting: no node fits; for one, it runs Python 3.99")
-    assert "swarm: 'lost' (<string>, line 1) has no matching source" in capsys.readouterr().err
+    why = explain_need(tasks[held[0].task].options.python)
+    assert why.startswith("'lost' (<string>, line 1) has no matching source")
 
 
 def test_a_function_travels_again_when_its_variables_have_other_values(

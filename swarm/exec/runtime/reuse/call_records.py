@@ -194,8 +194,9 @@ class CallRecords:
         # An ancestor may come to write the file behind a link.
         targets = self._tree.untraced(behind_links, self._tree.folder, own.versions)
         versions = dict(zip(targets, own.versions.values(), strict=True)) | versions
-        for name in folders:
-            versions.pop(header.layout.own_name(name), None)
+        for name in map(header.layout.own_name, folders):
+            if versions.get(name) == ():
+                del versions[name]
         searched = tuple([file.name for file in node_files if file.name in self._import_path])
         return own._replace(node_files=tuple(node_files), versions=versions, of_imports=searched)
 

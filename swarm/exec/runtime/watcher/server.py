@@ -259,7 +259,7 @@ class Watcher(TraceServer):
         if listings is not None and request is not None and request.action == LIST:
             listings.note_listing(request.pid, request.path)
         elif listings is not None and request is not None:
-            listings.note_path(request.pid, request.given, bool(request.flags & os.O_DIRECTORY))
+            listings.note_path(request.pid, request.given, request.action == OPEN)
         if not had_news and self._has_news():
             self._raise_alarm()
         return result
