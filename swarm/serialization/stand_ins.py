@@ -59,6 +59,11 @@ MOVED: Final = {
 }
 """What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, or would
 copy though it is compared with ``is``; by `id`."""
+MOVED.update(
+    (id(method), StandIn(getattr, pathlib.Path, name))
+    for name, method in inspect.getmembers(pathlib.Path, inspect.isfunction)
+    if name[0] != "_"
+)
 
 if os.name == "nt":  # pickle would name `ntpath` and `nt`, where the program means the system that it runs on
     MOVED[id(os.path)] = StandIn(getattr, os, "path")

@@ -24,7 +24,7 @@ from typing import Final, final
 from swarm.workspace.paths import UNOBSERVED, is_link
 
 _SUFFIXES: Final = (".py", ".pyc")
-_MOVED: Final = (b"pathlib._local", b"math.integer", b"PatternError") if sys.version_info >= (3, 13) else ()
+_MOVED: Final = (b"pathlib._", b"math.integer", b"PatternError") if sys.version_info >= (3, 13) else ()
 """Modules of the library that other versions do not have: what plain pickle names in them goes by value."""
 _OF_SYSTEM: Final = (b"WindowsPath", b"ntpath", b"\x8c\x02nt\x94") if os.name == "nt" else (b"PosixPath",)
 """Likewise, what cannot be loaded on another operating system."""

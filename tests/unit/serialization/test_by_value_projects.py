@@ -109,6 +109,14 @@ def test_what_the_library_has_moved_travels_by_the_name_that_all_versions_know(t
         assert private not in data
 
 
+def test_a_method_of_a_path_travels_by_the_name_that_all_versions_know(tmp_path: Path) -> None:
+    script = "from pathlib import Path\nUSED = Path.exists, Path('a').write_text\ndef f(): return USED"
+    data = sent(tmp_path, script, {})
+    assert pickle.loads(data)()[0] is Path.exists
+    for qualified in (b"pathlib._", b"Path.exists", b"Path.write_text"):
+        assert qualified not in data
+
+
 def test_environ_is_that_of_the_node_also_when_it_was_imported_by_its_name(tmp_path: Path) -> None:
     script = "import lab_model\nfrom os import environ\ndef f(): return environ, lab_model.environ"
     own, of_module = pickle.loads(sent(tmp_path, script, {"lab_model.py": "from os import environ"}))()
