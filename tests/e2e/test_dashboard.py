@@ -112,7 +112,7 @@ def test_a_job_is_followed_from_its_progress_to_its_results(browser, site, tmp_p
         with page.expect_download() as everything:
             page.get_by_role("link", name="Download all").click()
         with zipfile.ZipFile(io.BytesIO(everything.value.path().read_bytes())) as archive:
-            assert archive.read("step-2/out.txt") == b"step-2\n"
+            assert {name: archive.read(name) for name in archive.namelist()} == {"out.txt": b"sum\n"}
 
 
 SLOW = """

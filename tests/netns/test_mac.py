@@ -242,6 +242,7 @@ def test_functions_that_start_programs_give_the_answer_of_a_script(house):
     house.sh("mkdir data; echo old > data/notes.txt")
     house.write("graph.py", GRAPH.replace("READ", PROGRAM))
     assert house.sh("swarm submit graph.py")[0] == "new\n"
+    house.sh("echo old > data/notes.txt")
     assert house.sh("swarm submit --unchecked graph.py")[0] == "old\n"
 
 
