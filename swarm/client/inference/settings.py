@@ -17,6 +17,7 @@ from swarm.client.specs.sent_code import sources_of
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
 
 _OF_LOGIN_OR_HARDWARE: Final = (
@@ -83,7 +84,8 @@ class Settings:
             self._seen.add(environment)
             texts += sources_of(environment).values()
         text = b"\0".join([one[:_END_BYTES] + one[_END_BYTES:][-_END_BYTES:] for one in texts])
-        if scripts := set(_SCRIPT.findall(text)) - self._seen:
+        # On a node the variables have been chosen, and looking for files would count as a use of them.
+        if (scripts := set(_SCRIPT.findall(text)) - self._seen) and NODE_VARIABLE not in os.environ:
             from swarm.trees.scripts import script_texts  # most programs start no script
 
             self._seen |= scripts
