@@ -23,7 +23,7 @@ TOPLEVEL = str(Path(swarm.compat.rain.__file__).with_name("toplevel"))
 if importlib.util.find_spec("rain") is None:  # from the sources; an installation has it
     sys.path.append(TOPLEVEL)
 
-RAIN = [sys.executable, "-m", "swarm.compat.rain"]
+RAIN = [sys.executable, "-m", "swarm.cli.rain"]
 
 
 def free_port():

@@ -348,6 +348,17 @@ def test_files_that_steps_pass_outside_the_workspace_fail_the_job(tmp_path):
     assert run("submit", "--workspace", "--json", "flow.json", code=1)["tasks"]["done"] == 0
 
 
+def test_a_function_that_writes_beside_the_workspace_fails():
+    graph = networkx.DiGraph()
+    graph.add_node("copy", task=swarm.task(shutil.copy, "data/a.txt", "../copy"))
+    with swarm.connect() as mesh:
+        with pytest.raises(swarm.TaskFailed, match=r"'\.\./copy' outside the workspace"):
+            mesh.run_graph(graph).result()
+        with pytest.raises(swarm.TaskFailed, match=r"'\.\./copy' outside the workspace"):
+            mesh.submit(shutil.copy, "data/a.txt", "../copy").result()
+        assert mesh.submit(shutil.copy, "data/a.txt", "copy").result() == "copy"
+
+
 def test_a_networkx_graph_fails_for_a_misspelled_fan_out_or_an_ignored_missing_program(top, monkeypatch):
     (top / "only-here").symlink_to("/bin/true")
     monkeypatch.setenv("PATH", str(top), prepend=":")

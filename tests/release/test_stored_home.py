@@ -338,7 +338,7 @@ def check_failed_jobs_reuse_their_finished_work(node):
     assert printed["mended"] == "".join((project / f"mended.{number}").read_text() for number in (1, 2, 3))
     assert (project / "item.3").exists()
     if facts["shell"] == recorder.shell_digest():  # another shell is a reason to run again
-        names = ["mended.drawn", "mended.1", "mended.2", "mended.3", "item.0", "item.1", "item.2"]
+        names = ["item.0", "item.1", "item.2"]  # an update runs all steps of an earlier release's workflow
         assert [(project / name).read_text() for name in names] == [facts["finished"][name] for name in names]
 
 

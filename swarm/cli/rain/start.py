@@ -21,7 +21,7 @@ from swarm.home import rain_registry as registry
 
 READY_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.05
-_COMMAND: Final = (sys.executable, "-P", "-m", "swarm.compat.rain")
+_COMMAND: Final = (sys.executable, "-P", "-m", "swarm.cli.rain")
 """The path that every release knows: a host may have an older one."""
 
 

@@ -21,6 +21,7 @@ from swarm.exec.runtime.data.files import AsSent
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, sendable
 from swarm.exec.runtime.folders.client_paths import ClientPaths, can_have_client_paths
+from swarm.exec.runtime.folders.files_beside import FilesBeside
 from swarm.exec.runtime.folders.locked_tree import LockedTree
 from swarm.exec.runtime.folders.task_folder import ChangedFiles, TaskFolder
 from swarm.exec.runtime.folders.tracing_threads import TracingThreads
@@ -123,6 +124,7 @@ class TaskTree(TaskFolder):
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
         self._entrance: tuple[int, os.stat_result] | None = None  # a descriptor of the folder
+        self._beside: FilesBeside | None = None
         self._may_hold_files = False
         self._returned = home / "returned"  # what a call has written, until the client has it
         self.left: Left | None = None
@@ -318,6 +320,8 @@ class TaskTree(TaskFolder):
         self._may_hold_files |= kind != KIND_PROGRAM  # nothing of a command outlives it
         try:
             outputs = run()
+            if kind == KIND_PYTHON and self.header.is_in_place and not self.link.is_managed:
+                self._refuse_files_beside()
             is_done = True
         except AttemptFailed as error:
             if kind == KIND_PYTHON:
@@ -334,6 +338,13 @@ class TaskTree(TaskFolder):
                 self.left = None
                 self._upload(left.originals, is_done)
         return outputs
+
+    def _refuse_files_beside(self) -> None:
+        beside = self._beside = self._beside or self.untraced(FilesBeside, self.root)
+        if beside.may_exist() and (names := self.untraced(beside.take)):
+            from swarm.exec.runtime.steps.gathered import written_outside
+
+            raise written_outside(names[0])
 
     def adopt(self, digests: Mapping[str, bytes] = {}, /) -> None:
         self.watcher.adopt(dict(digests))
