@@ -6,7 +6,15 @@ import os
 from pathlib import Path
 from typing import final
 
+from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.failures import AttemptFailed
 from swarm.trees.walk import walk
+
+
+def written_outside(path: str, other_cure: str = "") -> AttemptFailed:
+    """Return the error of a step that has written a file outside the workspace."""
+    cure = "write it into the current folder, or make its folder and add that with --with"
+    return wrong(f"the step writes {path!r} outside the workspace; {cure}{other_cure}")
 
 
 @final

@@ -21,7 +21,7 @@ from swarm.exec.runtime.data.files import AsSent
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, sendable
 from swarm.exec.runtime.folders.client_paths import ClientPaths, can_have_client_paths
-from swarm.exec.runtime.folders.files_beside import FilesBeside
+from swarm.exec.runtime.folders.files_beside import FilesBeside, written_outside
 from swarm.exec.runtime.folders.locked_tree import LockedTree
 from swarm.exec.runtime.folders.task_folder import ChangedFiles, TaskFolder
 from swarm.exec.runtime.folders.tracing_threads import TracingThreads
@@ -342,8 +342,6 @@ class TaskTree(TaskFolder):
     def _refuse_files_beside(self) -> None:
         beside = self._beside = self._beside or self.untraced(FilesBeside, self.root)
         if beside.may_exist() and (names := self.untraced(beside.take)):
-            from swarm.exec.runtime.steps.gathered import written_outside
-
             raise written_outside(names[0])
 
     def adopt(self, digests: Mapping[str, bytes] = {}, /) -> None:

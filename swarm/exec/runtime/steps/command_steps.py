@@ -21,6 +21,7 @@ from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
+from swarm.exec.runtime.folders.files_beside import written_outside
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.programs.commands import run_program
 from swarm.exec.runtime.programs.context import Stream, TaskContext
@@ -30,7 +31,6 @@ from swarm.exec.runtime.steps.gathered import (
     first_record,
     placed_changes,
     stored_outputs,
-    written_outside,
 )
 from swarm.exec.runtime.steps.numbered_steps import refuse_second_change, run_bookkeeping
 from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, with_unstarted

@@ -10,9 +10,8 @@ from pathlib import Path
 
 from swarm.exec.ipc.step_orders import StepOrder
 from swarm.exec.runtime.attempt import Attempt
-from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter
-from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.folders.files_beside import written_outside
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
@@ -82,12 +81,6 @@ def placed_changes(
     position = (tree.height, record.order[1]) if record.is_stacked else record.order
     made = _with_notes(tree, made, position, began, order.is_compared)
     return tree.watcher.files.overlay.placed([change._replace(order=record.order) for change in made], False)
-
-
-def written_outside(path: str, other_cure: str = "") -> AttemptFailed:
-    """Return the error of a step that has written a file outside the workspace."""
-    cure = "write it into the current folder, or make its folder and add that with --with"
-    return wrong(f"the step writes {path!r} outside the workspace; {cure}{other_cure}")
 
 
 def stored_outputs(
