@@ -221,8 +221,10 @@ def test_groups_slices_files_and_failures_among_the_inputs():
         task = mesh.get_job(run.id).fetch_task("second")
         piece, path, *numbers = task.args
         assert (piece, path.read_bytes(), numbers) == (7, b"content", list(range(100)))
+        run.results(return_exceptions=True)
         graph.add_node("report", task=repr)
         graph.add_edge("bad", "report", allow_failure=True)
         run = mesh.run_graph(graph, targets=["report"])
         run.wait()
         assert isinstance(mesh.get_job(run.id).fetch_task("report").args[0], ValueError)
+        run.results(return_exceptions=True)

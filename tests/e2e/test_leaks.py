@@ -25,7 +25,7 @@ def test_it_tells_leaks_from_what_is_kept(host: Host) -> None:
     job = finished_json(
         host.swarm("submit", "--no-workspace", "work.json", "--json", "--home", str(home.root))
     )["job"]
-    with swarm.connect(home=home.root) as mesh:
+    with swarm.connect(home=home.root, workspace=False) as mesh:
         assert mesh.submit(len, mesh.put(bytes(LARGE))).result(60) == LARGE
     assert_no_leaks([home])
     assert list(home.store.iterdir()), "the result and what was brought"

@@ -63,7 +63,20 @@ def test_a_second_user_takes_the_next_free_slot_and_is_told_why_it_waits(nodes: 
         return (folder / "started").read_text().split()
 
     anns = submit(
-        node, "ann", "map", "--priority", "5", "--range", "1-12", "--", "sh", "-c", GATED, "sh", "{}"
+        node,
+        "ann",
+        "map",
+        "--no-workspace",
+        "--priority",
+        "5",
+        "--range",
+        "1-12",
+        "--",
+        "sh",
+        "-c",
+        GATED,
+        "sh",
+        "{}",
     )
     wait_for(lambda: len(started()) == 3, what="a full mesh")
     tasks = [
