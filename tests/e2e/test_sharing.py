@@ -140,7 +140,7 @@ def test_a_copy_wins_although_the_leader_dies_meanwhile(nodes: list[Node]) -> No
     others = [node for node in nodes if node is not leader]
     (folder / "items").write_text("quick\nbrisk\nslow\n")
     words = ("--speculative", "--lines", "items", "--", "sh", "-c", STALLS_ONCE, "sh", "{}")
-    job = submit(others[0], "ann", "map", *words)
+    job = submit(others[0], "ann", "map", "--no-workspace", *words)  # it waits for a file in this folder
     wait_for(lambda: "a second copy runs on" in rows_of(others[0], job)["slow"]["why"], what="a second copy")
     leader.kill()
     wait_for(lambda: agreed_leader(others) not in ("", leader.name), 60.0, "a new leader")
