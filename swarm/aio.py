@@ -290,7 +290,7 @@ class GraphJob(_Wrapper[graph_job.GraphJob], same="id job state"):
     async def result(self, timeout: float | None = None, *, node: Hashable = None) -> Any:
         """Return the result of a node, or of the only kept one; see :meth:`swarm.GraphJob.result`."""
         await self.wait(timeout)
-        return await _in_thread(functools.partial(self.sync.result, timeout, node=node))
+        return await _in_thread(functools.partial(self.sync.result, timeout=timeout, node=node))
 
     cancel = _awaited(graph_job.GraphJob.cancel, _unwrapped)
 

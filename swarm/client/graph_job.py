@@ -47,11 +47,12 @@ class Connected(Protocol):
 
 
 def node_first(method: Callable[..., T]) -> Callable[..., T]:
-    """Let a method take its keyword `node` first, where released programs pass a timeout."""
+    """Let a method take its keyword `node` first, where a number that is no node is a timeout."""
 
     @functools.wraps(method)
-    def call(self: object, *args: Any, **kwargs: Any) -> T:
-        if args and not isinstance(args[0], Real | None):
+    def call(self: Any, *args: Any, **kwargs: Any) -> T:
+        is_timeout = not args or (isinstance(args[0], Real | None) and args[0] not in self.job.builder.nodes)
+        if not is_timeout and "node" not in kwargs:
             return method(self, *args[1:], node=args[0], **kwargs)
         return method(self, *args, **kwargs)
 
@@ -150,7 +151,7 @@ class GraphJob:
 
         Args:
             timeout: seconds to wait, None for ever.
-            node: its key. It may be given first and without the keyword, unless it is a number.
+            node: its key. It may be given first and without the keyword, whatever its type.
 
         Raises:
             TaskError: why this node has no result; without a node, the first failure.
@@ -159,8 +160,6 @@ class GraphJob:
         """
         nodes = self.job.builder.nodes
         if node is None:
-            if timeout in nodes:
-                say_once(f"result({timeout}) takes a timeout; for that task, write result(node={timeout})")
             found = self.results(timeout)
             return next(iter(found.values())) if len(found) == 1 else found
         if node not in nodes:

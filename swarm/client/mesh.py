@@ -44,7 +44,7 @@ from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
-from swarm.client.jobs.graph_plans import GraphPlan, read_graph
+from swarm.client.jobs.graph_plans import GraphPlan, nodes_named, read_graph
 from swarm.client.jobs.graphs import add_graph, new_job, refuse_failing_whole
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.maps.window import Window, in_flight_for
@@ -365,15 +365,17 @@ class Mesh:
             self._prepare_to_leave(detach)
         more = {ALONE: True} if is_alone else caller()
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
-        keep, job.builder.is_detached, job.is_graph = list(keep), is_alone, True
+        job.builder.is_detached = is_alone
+        job.is_graph = True
+        keep = nodes_named(keep, graph)
         chosen: dict[Hashable, None] = {}
         if targets is not None:
-            keep = [*([targets] if isinstance(targets, str) else targets), *keep]
+            keep = [*nodes_named(targets, graph), *keep]
             chosen = dict.fromkeys(keep)
             if not chosen:
                 raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
         job.builder.is_named, self.following.may_leave = id is not None, True
-        reusing = self._begin_graph(job, reuse, rerun, dry_run)
+        reusing = self._begin_graph(job, reuse, nodes_named(rerun, graph), dry_run)
         try:
             with reusing.pickling if reusing else contextlib.nullcontext():
                 kept = self._add_graph(job, read_graph(graph, chosen), keep, defaults)
@@ -421,10 +423,9 @@ class Mesh:
         take_files_along(self.environment)
 
     def _begin_graph(
-        self, job: ClientJob, reuse: bool, rerun: Iterable[Hashable], dry_run: bool
+        self, job: ClientJob, reuse: bool, forced: list[Hashable], dry_run: bool
     ) -> GraphReuse | None:
         """Prepare the empty job of a graph; return what gives it earlier results, if it may have any."""
-        forced: list[Hashable] = [rerun] if isinstance(rerun, str) else list(rerun)
         is_asked = reuse or dry_run or bool(forced)
         if job.builder.is_named:  # its id follows from its content, on any mesh
             if is_asked:

@@ -297,7 +297,7 @@ import networkx
 graph = networkx.DiGraph()
 for name, (function, constants, inputs) in tasks.items():
     graph.add_node(name, task=swarm.task(function, *constants))
-    graph.add_edges_from((one, name) for one in inputs)
+    graph.add_edges_from((one, name, {"argument": at}) for at, one in enumerate(inputs, len(constants)))
 with swarm.connect() as mesh:
     answer = mesh.run_graph(graph).result()
 """,

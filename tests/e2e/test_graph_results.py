@@ -56,14 +56,25 @@ def test_targets_are_the_results(mesh):
     assert mesh.run_graph(graph, targets=["a"], keep=["b"]).results() == {"a": 2, "b": -2}
 
 
-def test_a_demand_applies_only_if_a_machine_meets_it(mesh, capfd):
+def test_a_tag_waits_for_its_machine(mesh):
     graph = chain(int)
     graph.nodes["a"].update(tags=[f"node={mesh.nodes()[0]['name']}"], memory="200M", cpus=1)
     assert mesh.run_graph(graph).result() == 0
-    assert "ignored" not in capfd.readouterr().err
-    graph.nodes["a"]["tags"] = ["daily"]
-    assert mesh.run_graph(graph).result() == 0
-    assert "'tags' is ignored" in capfd.readouterr().err
+    graph.nodes["a"]["tags"] = ["node=vault"]
+    run = mesh.run_graph(graph)
+    with pytest.raises(TimeoutError):
+        run.result(timeout=1)
+    run.cancel()
+
+
+def test_a_name_of_any_type_means_its_node(mesh):
+    graph = networkx.DiGraph([(0, 1), (1, (0, 1)), ((0, 1), "ab")])
+    networkx.set_node_attributes(graph, lambda before=0: before + 1, "task")
+    run = mesh.run_graph(graph, keep=(0, 1))
+    assert run.results() == {(0, 1): 3, "ab": 4}
+    assert [run.result(0), run.result(1, 60), run.result((0, 1)), run.result(0, node=1)] == [1, 2, 3, 2]
+    assert mesh.run_graph(graph, targets=(0, 1), keep=0).results() == {0: 1, (0, 1): 3}
+    assert mesh.run_graph(graph, targets=1, keep="ab").results() == {1: 2, "ab": 4}
 
 
 def report(**branches):

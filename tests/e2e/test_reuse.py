@@ -332,8 +332,8 @@ FILES = """
     for number in range(2):
         add(f"size{number}", lambda number, _: size(number), number, after=["split"])
     add("count", lambda _: len(os.listdir("parts")), after=["split"])
-    def total(count, *_):
-        return count, sum(int(Path(f"size{n}").read_text()) for n in range(2)), Path("unit").read_text()
+    def total(*results):
+        return results[0], sum(int(Path(f"size{n}").read_text()) for n in range(2)), Path("unit").read_text()
     add("total", total, after=["count", "size0", "size1"])
 """
 

@@ -26,6 +26,7 @@ import json
 from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
+from numbers import Integral
 from typing import Any, Final, NamedTuple
 
 import networkx
@@ -101,13 +102,13 @@ class Edge(NamedTuple):
 
     Attributes:
         source: the node that it comes from.
-        argument: the parameter that gets the result of that node, "" if it names none.
+        argument: the name or position of the parameter that gets the result of that node, "" for none.
         is_order_only: it passes no result.
         allows_failure: the node also runs if that one has failed, and then gets the error as its result.
     """
 
     source: Hashable
-    argument: str = ""
+    argument: str | int = ""
     is_order_only: bool = False
     allows_failure: bool = False
 
@@ -226,12 +227,17 @@ def _edge(source: Hashable, target: Hashable, attributes: Mapping[Any, Any], is_
     if not attributes:
         return Edge(source)
     attributes = _of_dot(attributes)
-    argument: Any = attributes.get("argument") or ""
+    argument: Any = attributes.get("argument")
+    if argument is None:
+        argument = ""
+    elif isinstance(argument, Integral) or (is_multigraph and str(argument).isdecimal()):
+        argument = int(argument)
     edge = Edge(source, argument, bool(attributes.get("order_only")), bool(attributes.get("allow_failure")))
-    if not isinstance(argument, str) or (edge.argument and edge.is_order_only):
+    is_valid = isinstance(argument, str) or (isinstance(argument, int) and argument >= 0)
+    if not is_valid or (argument != "" and edge.is_order_only):
         raise GraphError(
             f"the edge from {source!r} to {target!r} has argument={edge.argument!r}; "
-            "that is the name of a parameter, and does not go with order_only"
+            "that is the name of a parameter or its position from 0, and does not go with order_only"
         )
     return edge
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
@@ -60,6 +60,14 @@ def read_graph(source: object, targets: Collection[Hashable] = ()) -> GraphPlan:
         return _plan_of(document, targets, path.name, path.resolve().parent, is_file=True)
     except GraphError as error:
         raise GraphError(f"{path}: {error}") from None
+
+
+def nodes_named(given: object, source: object) -> list[Hashable]:
+    """Return one node or several as a list. A tuple that is a node of the graph `source` means that node."""
+    is_list = isinstance(given, Iterable) and not isinstance(given, str)
+    if is_list and not (hasattr(source, "has_node") and source.has_node(given)):
+        return list(cast("Iterable[Hashable]", given))
+    return [given]
 
 
 def _plan_of(

@@ -6,8 +6,8 @@ sizes of a swarm-graph, which is replayed: each task sleeps and makes as many by
 
 How results flow: a reference :func:`swarm.result_of` says where the result of a node goes, and so does the
 task or program that is the work of that node alone, or an output of it. An edge with the attribute `argument`
-passes the result to that parameter. For a node with a "task" attribute, the results of all other predecessors
-are appended to its positional arguments, in the order of the edges; an edge with the attribute
+passes the result to that parameter or position. For a node with a "task" attribute, any other edge fills the
+parameter that has the name of its node, else the only one that is left, or `*args`. An edge with
 ``order_only=True`` is only waited for. In workflows every value is placed by name, and `needs` is only waited
 for.
 """
@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from swarm import builtins
 from swarm.client.console.stderr import say_once
-from swarm.client.jobs.building.edge_arguments import with_results
+from swarm.client.jobs.building.edge_arguments import Parameters, with_results
 from swarm.client.jobs.building.nested_tasks import arguments_of
 from swarm.client.jobs.building.node_options import NodeOptions
 from swarm.client.jobs.futures import Future
@@ -149,8 +149,7 @@ def add_graph(
     """
     wanted = dict.fromkeys(keep)
     defaults = {**_own_defaults(plan), **defaults}
-    # A job that is named by its content must not depend on which machines are there.
-    options = NodeOptions(defaults, list if job.builder.is_named else job.builder.list_nodes)
+    options = NodeOptions(defaults)
     allows_failure = any(edge.allows_failure for task in plan.tasks for edge in task.edges)
     futures: dict[Hashable, Future[Any]] = {}
     held: list[Future[Any]] = []
@@ -262,6 +261,7 @@ def naming_task(key: Hashable) -> Iterator[None]:
 def _built(
     plan: GraphPlan, options: NodeOptions, works: Mapping[Call | Program, Hashable], has_workspace: bool
 ) -> Iterator[Call | Program]:
+    signatures: dict[int, tuple[object, Parameters]] = {}
     for task in plan.tasks:
         attributes = task.attributes
         with naming_task(task.key):
@@ -276,8 +276,8 @@ def _built(
                 built = _of_keys(task, plan.folder, options.defaults)
                 placed = None
             if isinstance(built, Call):
-                built = with_results(built, task.edges, placed)
-            elif named := [edge for edge in task.edges if edge.argument]:
+                built = with_results(built, task, placed, signatures)
+            elif named := [edge for edge in task.edges if edge.argument != ""]:
                 raise GraphError(
                     f"the edge from {named[0].source!r} names a parameter, and a command has none; "
                     "pass the result as its `stdin` or among its `inputs`"

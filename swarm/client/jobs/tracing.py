@@ -8,17 +8,16 @@ in a shell script. What Python itself uses is seen on any node (`swarm.exec.runt
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.console.stderr import say_once
-from swarm.client.jobs.building.node_options import machines_of, meets
 from swarm.client.specs.options import changed
 from swarm.client.specs.tasks import Call, Program, SliceNames
-from swarm.core.errors import ConfigError
+from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import short
-from swarm.core.machines import TRACES_TAG
+from swarm.core.machines import CPU_TAG, TRACES_TAG, machine_tags
 from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
 
 if TYPE_CHECKING:
@@ -49,12 +48,12 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
     untraced = {short(peer.node) for peer in session.peers if peer.is_untraced}
     if not untraced or UNCHECKED_VARIABLE in os.environ or _is_chain(tasks):
         return ANYWHERE
-    machines = machines_of(job.builder.list_nodes)
+    machines = _machines_of(job.builder.list_nodes)
     names = [node["name"] for node in machines if node["id"] in untraced or node["platform"] == "darwin"]
     why = f"{min(names, default='a node')} cannot trace what they read"
     tracing = _tracing_among(machines, engine)
     fits = all(
-        options.validation is None and any(meets(node, options) for node in tracing)
+        options.validation is None and any(_meets(node, options) for node in tracing)
         for options in {work.options for work in works}
     )
     if fits and not (has_home and untraced.intersection(map(short, engine.local_nodes()))):
@@ -70,10 +69,10 @@ def restrict_nodes(job: ClientJob, mode: str) -> None:
     """In the mode `ON_TRACING_NODES`, let each task of a built job that fits such a node run only there."""
     if mode != ON_TRACING_NODES or job.engine is None:
         return
-    tracing = _tracing_among(machines_of(job.builder.list_nodes), job.engine)
+    tracing = _tracing_among(_machines_of(job.builder.list_nodes), job.engine)
 
     def restricted(options: TaskOptions) -> TaskOptions:
-        if options.pin or TRACES_TAG in options.tags or not any(meets(node, options) for node in tracing):
+        if options.pin or TRACES_TAG in options.tags or not any(_meets(node, options) for node in tracing):
             return options
         return changed(options, tags=(*options.tags, TRACES_TAG))
 
@@ -116,3 +115,25 @@ def _is_chain(tasks: list[GraphTask]) -> bool:
     """Return whether no two runs are unordered."""
     fans_out = any(task.fans_out() for task in tasks)
     return not fans_out and all(before in task.needs for before, task in enumerate(tasks[1:]))
+
+
+def _machines_of(list_machines: Callable[[], list[dict[str, Any]]]) -> list[dict[str, Any]]:
+    """Return the rows of `swarm.Mesh.nodes` that have slots; none if the mesh cannot be asked."""
+    try:
+        return [machine for machine in list_machines() if machine["slots"]]
+    except (SwarmError, TimeoutError):  # the event loop of `swarm.aio` cannot wait for an answer
+        return []
+
+
+def _meets(machine: Mapping[str, Any], options: TaskOptions) -> bool:
+    """Return whether such a row has all that some options demand."""
+    features = [CPU_TAG + feature for feature in machine.get("cpu_features", ())]
+    tags = {*(machine["tags"] or ()), *machine_tags(dict(machine)), *features}
+    python = machine["python"] or ""
+    return (
+        options.cpus <= machine["slots"]
+        and options.memory_bytes <= (machine["memory"] or 0)
+        and tags.issuperset(options.tags)
+        and all(count <= machine["resources"].get(name, 0) for name, count in options.resources)
+        and (options.python in ("", python) or "" < options.python_min <= python)
+    )

@@ -1,102 +1,179 @@
-"""The results that the edges of a graph add to the arguments of a call."""
+"""The results that the edges of a graph add to the arguments of a call.
+
+networkx does not keep the order of edges when it copies, composes or saves a graph. So that order decides
+only among the items of `*args`, and never between two parameters.
+"""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Container, Hashable, Mapping
+import itertools
+import math
+from collections.abc import Callable, Container, Hashable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.console.stderr import say_once
 from swarm.client.specs.tasks import Call, result_of
 from swarm.core.errors import GraphError
 from swarm.serialization.serialize import function_name
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.graph_import import Edge
+    from swarm.client.jobs.graph_import import Edge, GraphTask
+
+_VARIADIC: Final = (max, min, zip, print, math.hypot, itertools.chain, itertools.product, set.union)
+"""Functions of C that take `*args`, and have no signature that says so."""
 
 
-def with_results(call: Call, edges: list[Edge], placed: Container[Hashable] | None) -> Call:
+class Parameters(NamedTuple):
+    """What a function takes.
+
+    Attributes:
+        positional: the names of those that have a position, in order.
+        keywords: the names of those that can be given by name.
+        has_args, has_kwargs: whether it is known to take `*args`, and whether it may take `**kwargs`.
+        is_known: False for a function of C that does not tell its parameters.
+    """
+
+    positional: list[str]
+    keywords: list[str]
+    has_args: bool
+    has_kwargs: bool
+    is_known: bool = True
+
+    def place_of(self, argument: str | int) -> str | int:
+        """Return the position of a parameter, or its name if it has none."""
+        return self.positional.index(argument) if argument in self.positional else argument
+
+    def name_at(self, place: str | int) -> str | int:
+        """Return the name of a parameter, or its position if it has none."""
+        return self.positional[place] if isinstance(place, int) and place < len(self.positional) else place
+
+
+def with_results(
+    call: Call,
+    task: GraphTask,
+    placed: Container[Hashable] | None,
+    known: dict[int, tuple[object, Parameters]],
+) -> Call:
     """Return a call that also gets the results of its predecessors.
 
     Args:
         call: as the node has it.
-        edges: those that lead to the node.
+        task: the node.
         placed: the nodes whose results the call has already; None if unnamed edges pass nothing.
+        known: a cache for the nodes of one graph, of functions and their parameters by `id`.
 
     Raises:
-        GraphError: the function lacks a parameter that an edge names, or would get two values for it.
+        GraphError: an edge has no parameter, a parameter gets two values, or the order of edges would decide.
     """
-    named: dict[str, Edge] = {}
-    unnamed: list[Edge] = []
-    for edge in edges:
-        if edge.argument in named:
-            first = named[edge.argument].source
-            raise GraphError(
-                f"the edges from {first!r} and {edge.source!r} both name the parameter {edge.argument!r}; "
-                "to pass a list, use swarm.task(FUNCTION, [swarm.result_of(NODE), ...])"
-            )
-        if edge.argument:
-            named[edge.argument] = edge
-        elif placed is not None and edge.source not in placed and not edge.is_order_only:
-            unnamed.append(edge)
-    if len(unnamed) > 1:
-        _warn_of_order(call, unnamed)
-    if unnamed:
-        call = replace(call, args=(*call.args, *[result_of(edge.source) for edge in unnamed]))
-    return _with_named(call, named) if named else call
+    named = [edge for edge in task.edges if edge.argument != ""]
+    unnamed = [
+        edge
+        for edge in task.edges
+        if placed is not None and edge.argument == "" and edge.source not in placed and not edge.is_order_only
+    ]
+    if not (named or unnamed):
+        return call
+    if id(call.function) not in known:
+        known[id(call.function)] = (call.function, _parameters(call.function))
+    _, parameters = known[id(call.function)]
+    own = {*range(len(call.args)), *map(parameters.place_of, call.kwargs)}
+    edges = _by_place(named, call, parameters, own)
+    rest = []
+    for edge in unnamed:
+        name = edge.source if isinstance(edge.source, str) else ""
+        place = parameters.place_of(name)
+        if (place != name or name in parameters.keywords) and place not in own and place not in edges:
+            edges[place] = edge
+        else:
+            rest.append(edge)
+    free = (position for position in itertools.count() if position not in own and position not in edges)
+    by_order = dict(zip(free, rest, strict=False))
+    if len(rest) > 1 and (min(by_order) < len(parameters.positional) or not parameters.is_known):
+        raise GraphError(_lines_to_write(call, task.key, by_order, parameters))
+    edges.update(by_order.items())
+    return _with_edges(call, edges, parameters)
 
 
-def _with_named(call: Call, named: Mapping[str, Edge]) -> Call:
-    parameters = _parameters(call.function)
-    positional = _positional(parameters)
-    names = positional + [known.name for known in parameters if known.kind is known.KEYWORD_ONLY]
-    for name, edge in named.items():
-        about = f"the edge from {edge.source!r} names the parameter {name!r}"
-        if name not in names and not _takes_any(parameters):
-            known_names = ", ".join(names) or "no named parameter"
-            raise GraphError(f"{about}, but {function_name(call.function)}() has {known_names}")
-        if name in call.kwargs or name in positional[: len(call.args)]:
+def _by_place(
+    named: list[Edge], call: Call, parameters: Parameters, own: Container[str | int]
+) -> dict[str | int, Edge]:
+    edges: dict[str | int, Edge] = {}
+    for edge in named:
+        place = parameters.place_of(edge.argument)
+        about = f"the edge from {edge.source!r} names the parameter {edge.argument!r}"
+        if isinstance(place, str) and place not in parameters.keywords and not parameters.has_kwargs:
+            names = ", ".join(dict.fromkeys(parameters.positional + parameters.keywords))
             raise GraphError(
-                f"{about}, which the task's own arguments or an unnamed edge fill already; "
-                "name the parameters of those too"
+                f"{about}, but {function_name(call.function)}() has {names or 'no named parameter'}"
             )
+        if place in own:
+            raise GraphError(f"{about}, which the task's own arguments fill already; give those by name")
+        if place in edges:
+            raise GraphError(
+                f"the edges from {edges[place].source!r} and {edge.source!r} both name the parameter "
+                f"{edge.argument!r}; to pass a list, use swarm.task(FUNCTION, [swarm.result_of(NODE), ...])"
+            )
+        edges[place] = edge
+    return edges
+
+
+def _with_edges(call: Call, edges: dict[str | int, Edge], parameters: Parameters) -> Call:
+    """Pass results by position up to the first gap, and by name if they are the last and have names."""
+    last = -1
+    for place, edge in edges.items():
+        if isinstance(place, int) and edge.argument not in parameters.keywords:
+            last = max(last, place)
     args = list(call.args)
-    results = {name: result_of(edge.source) for name, edge in named.items()}
-    for parameter in parameters[len(args) :]:
-        if parameter.kind is not parameter.POSITIONAL_ONLY or parameter.name not in results:
-            break
-        args.append(results.pop(parameter.name))
-    return replace(call, args=tuple(args), kwargs={**call.kwargs, **results})
-
-
-def _warn_of_order(call: Call, unnamed: list[Edge]) -> None:
-    sources = [edge.source for edge in unnamed]
-    if not any(isinstance(source, str) and source.isidentifier() for source in sources):
-        return  # which saves reading the signature
-    filled = _positional(_parameters(call.function))[len(call.args) :][: len(sources)]
-    for source, name in zip(sources, filled, strict=False):
-        if source != name and source in filled:
-            say_once(
-                f"warning: {function_name(call.function)}() gets the result of {source!r} as its parameter "
-                f"{name!r}, by the order of its edges; name the parameter on each edge, as in "
-                f"add_edge({source!r}, ..., argument={source!r})"
+    while len(args) <= last and len(args) in edges:
+        args.append(result_of(edges.pop(len(args)).source))
+    kwargs = dict(call.kwargs)
+    for place, edge in edges.items():
+        name = parameters.name_at(place)
+        if isinstance(name, int) or (name != place and name not in parameters.keywords):
+            raise GraphError(
+                f"the result of {edge.source!r} goes to position {place}, "
+                f"but no positional argument is given for {parameters.name_at(len(args))!r}; add one"
             )
-            return
+        kwargs[name] = result_of(edge.source)
+    return replace(call, args=tuple(args), kwargs=kwargs)
 
 
-def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
-    """Return the parameters of a function; those inside a decorator, if that passes any keyword on."""
+def _lines_to_write(call: Call, node: Hashable, by_order: dict[int, Edge], parameters: Parameters) -> str:
+    lines = [
+        f"\n    graph.add_edge({edge.source!r}, {node!r}, argument={parameters.name_at(position)!r})"
+        for position, edge in by_order.items()
+        if position < len(parameters.positional) or not parameters.is_known
+    ]
+    return (
+        f"{len(by_order)} edges do not say which parameter of {function_name(call.function)}() they fill, "
+        f"and a copy of the graph may reorder them; if this order is right, write:{''.join(lines)}"
+    )
+
+
+def _parameters(function: Callable[..., Any]) -> Parameters:
+    """Return the parameters of a function; those inside a decorator, if that passes its arguments on."""
+    if any(function is variadic for variadic in _VARIADIC):
+        return Parameters([], [], has_args=True, has_kwargs=True)
     try:
-        outer = list(inspect.signature(function, follow_wrapped=False).parameters.values())
-        return list(inspect.signature(function).parameters.values()) if _takes_any(outer) else outer
-    except (ValueError, TypeError):  # some functions of C do not tell theirs
-        return [inspect.Parameter("keywords", inspect.Parameter.VAR_KEYWORD)]
+        outer = _of_signature(inspect.signature(function, follow_wrapped=False))
+    except (ValueError, TypeError):
+        outer = Parameters([], [], has_args=False, has_kwargs=True, is_known=False)
+    try:
+        if not (outer.has_args or outer.has_kwargs):
+            return outer
+        inner = _of_signature(inspect.signature(function))
+    except (ValueError, TypeError):
+        return outer
+    return inner if outer.has_kwargs else inner._replace(keywords=outer.keywords, has_kwargs=False)
 
 
-def _takes_any(parameters: list[inspect.Parameter]) -> bool:
-    return any(known.kind is known.VAR_KEYWORD for known in parameters)
-
-
-def _positional(parameters: list[inspect.Parameter]) -> list[str]:
-    return [known.name for known in parameters if known.kind <= known.POSITIONAL_OR_KEYWORD]
+def _of_signature(signature: inspect.Signature) -> Parameters:
+    kinds = {name: parameter.kind for name, parameter in signature.parameters.items()}
+    by_name = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
+    return Parameters(
+        positional=[name for name, kind in kinds.items() if kind <= inspect.Parameter.POSITIONAL_OR_KEYWORD],
+        keywords=[name for name, kind in kinds.items() if kind in by_name],
+        has_args=inspect.Parameter.VAR_POSITIONAL in kinds.values(),
+        has_kwargs=inspect.Parameter.VAR_KEYWORD in kinds.values(),
+    )

@@ -2,27 +2,18 @@
 
 import functools
 import operator
+import textwrap
 
 import networkx
 import pytest
 
 import swarm
-from swarm.client.console import stderr
 from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
 from swarm.core.errors import GraphError
 from swarm.wire.messages import KIND_DATA
 from tests.unit.client.client_harness import FakeOwner, arguments, take
-
-BOARD = {
-    "slots": 4,
-    "memory": 10**9,
-    "tags": ["node=board", "camera"],
-    "arch": "aarch64",
-    "python": "3.11",
-    "resources": {"gpu": 1},
-}
 
 
 def profit(sales, costs):
@@ -40,7 +31,6 @@ def passing_on(function):
 def built(graph, defaults=None, targets=()):
     """Return the tasks of a graph by name, and their names by number."""
     job = ClientJob(b"j" * 10, {"name": "test", "session": True}, FakeOwner())
-    job.builder.list_nodes = lambda: [BOARD]
     add_graph(job, read_graph(graph, targets), (), defaults or {})
     tasks = take(job).tasks
     return {task.name: task for task in tasks if task.kind != KIND_DATA}, [task.name for task in tasks]
@@ -58,8 +48,8 @@ def accounts(function=profit, sales="sales", costs="costs"):
     graph = networkx.DiGraph()
     graph.add_nodes_from(["costs", "sales"], task=int)
     graph.add_node("profit", task=function)
-    graph.add_edge("sales", "profit", **({"argument": sales} if sales else {}))
-    graph.add_edge("costs", "profit", **({"argument": costs} if costs else {}))
+    graph.add_edge("sales", "profit", **({"argument": sales} if sales != "" else {}))
+    graph.add_edge("costs", "profit", **({"argument": costs} if costs != "" else {}))
     return graph
 
 
@@ -102,10 +92,11 @@ def test_names_reach_every_kind_of_parameter():
         (accounts(costs="cost"), r"'cost', but profit\(\) has sales, costs"),
         (accounts(passing_on(profit), costs="cost"), "has sales, costs"),
         (accounts(costs="sales"), "'sales' and 'costs' both name"),
-        (accounts(costs=""), "an unnamed edge"),
         (accounts(swarm.task(profit, costs=1)), "own arguments"),
         (accounts(swarm.program(["true"])), "a command has none"),
-        (accounts(costs=3), "argument=3"),
+        (accounts(costs=3), "position 3, .* given for 'costs'"),
+        (accounts(costs=-1), "argument=-1"),
+        (accounts(costs=0), "both name"),
     ],
 )
 def test_a_wrong_name_is_an_error(graph, words):
@@ -113,13 +104,56 @@ def test_a_wrong_name_is_an_error(graph, words):
         built(graph)
 
 
-def test_unnamed_edges_in_another_order_than_their_parameters_warn(capsys):
-    stderr._told.clear()
-    graph = accounts(sales="", costs="")
-    assert received(graph)[0] == ["sales", "costs"]
-    assert not capsys.readouterr().err
-    assert received(graph.copy())[0] == ["costs", "sales"]
-    assert "argument='costs'" in capsys.readouterr().err
+def passing_on_positions(function):
+    return functools.wraps(function)(lambda *args: [function(*args)])
+
+
+@pytest.mark.parametrize(
+    ("function", "expected"),
+    [
+        (profit, (["sales", "costs"], {})),
+        (passing_on(profit), (["sales", "costs"], {})),
+        (passing_on_positions(profit), (["sales", "costs"], {})),
+        (functools.cache(profit), (["sales", "costs"], {})),
+        (lambda income, costs: 0, (["sales", "costs"], {})),
+        (lambda costs, income, /: 0, (["costs", "sales"], {})),
+        (lambda sales, tax=0, costs=0: 0, (["sales"], {"costs": "costs"})),
+        (lambda *parts, costs: 0, (["sales"], {"costs": "costs"})),
+        (lambda costs, *parts: 0, (["costs", "sales"], {})),
+    ],
+)
+def test_an_unnamed_edge_fills_the_parameter_with_its_node_s_name(function, expected):
+    graph = accounts(function, sales="", costs="")
+    assert received(graph) == received(graph.copy()) == expected
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda a, b: 0,
+        lambda a, b=0, c=0: 0,
+        lambda first, *rest: 0,
+        passing_on(lambda a, b: 0),
+        passing_on_positions(lambda a, b: 0),
+        functools.partial(lambda a, b, c: 0, 1),
+        operator.sub,
+        range,
+    ],
+)
+def test_edges_that_could_swap_are_refused_with_lines_that_work(function):
+    graph = accounts(function, sales="", costs="")
+    with pytest.raises(GraphError, match="2 edges do not say") as refusal:
+        built(graph)
+    exec(textwrap.dedent(str(refusal.value).partition("\n")[2]), {"graph": graph})
+    args, kwargs = received(graph.copy())
+    assert [*args, *[kwargs[name] for name in sorted(kwargs)]] == ["sales", "costs"]
+
+
+def test_a_position_counts_from_the_first_parameter():
+    assert received(accounts(sales=1, costs=0)) == (["costs", "sales"], {})
+    assert received(accounts(max, sales="", costs=0)) == (["costs", "sales"], {})
+    assert received(accounts(lambda a, b=0, c=0: 0, sales=0, costs=2)) == (["sales"], {"c": "costs"})
+    assert received(networkx.MultiDiGraph(accounts(sales="1", costs='"0"'))) == (["costs", "sales"], {})
 
 
 def test_attributes_as_read_dot_gives_them():
@@ -161,16 +195,9 @@ def test_the_task_s_own_option_wins(capsys):
 @pytest.mark.parametrize(
     "data",
     [
-        {"tags": ["daily"]},
-        {"tags": {"team": "data"}},
         {"memory": 16},
         {"memory": "high"},
-        {"memory": "64G"},
-        {"cpus": 96},
-        {"python": "3.9"},
-        {"resources": {"staff": 3}},
         {"environment": "production"},
-        {"copies": 3},
         {"outputs": ["report.pdf"]},
         {"retries": object()},
     ],
@@ -183,8 +210,25 @@ def test_a_graph_s_own_data_is_ignored_with_one_line(data, capsys):
     assert f"{next(iter(data))}=..." in line
 
 
+@pytest.mark.parametrize(
+    "data",
+    [
+        {"kwargs": {"rate": 0.9}},
+        {"args": [1]},
+        {"quorum": 2},
+        {"env": {"MODE": "fast"}},
+        {"environment": {"env_var": {"MODE": "fast"}}},
+        {"tags": ["node="]},
+        {"timeout_s": "soon"},
+    ],
+)
+def test_an_attribute_that_could_change_the_answer_is_applied_or_refused(data):
+    with pytest.raises(GraphError, match=f"task 'a': its attribute '{next(iter(data))}' cannot be applied"):
+        options_of(int, **data)
+
+
 def test_targets_leave_out_the_rest_and_keep_the_order_of_edges():
-    graph = accounts(sales="", costs="")
+    graph = accounts(max, sales="", costs="")
     graph.add_edge("profit", "no task")
     graph.add_edge("sales", "no task either")
     tasks, names = built(graph, targets=["profit"])

@@ -227,7 +227,7 @@ def test_edges_bring_the_arguments_that_a_function_still_lacks(job: ClientJob, w
     count = 2 - len(getattr(work, "args", ()))
     for number in range(count):
         graph.add_node(number, task=swarm.task(max, 1, 2))
-        graph.add_edge(number, "difference")
+        graph.add_edge(number, "difference", argument="b" if number else None)
     assert list(add_graph(job, read_graph(graph), (), {})) == ["difference"]
 
 
