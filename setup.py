@@ -81,7 +81,7 @@ def compiled_files(settings: dict[str, Any], root: Path) -> list[str]:
     """Return the modules to compile, as paths relative to `root`, sorted.
 
     Args:
-        settings: the table [tool.swarm] of pyproject.toml.
+        settings: the table [tool.swarm-build] of pyproject.toml.
         root: the repository.
 
     Raises:
@@ -94,7 +94,7 @@ def compiled_files(settings: dict[str, Any], root: Path) -> list[str]:
     ]
     for file in files:
         if not (root / file).is_file():
-            raise SystemExit(f"pyproject.toml [tool.swarm.compiled] names {file}, which does not exist")
+            raise SystemExit(f"pyproject.toml [tool.swarm-build.compiled] names {file}, which does not exist")
     return sorted(files)
 
 
@@ -121,7 +121,9 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
 
     def run(self) -> None:
         """Translate, then compile."""
-        self.distribution.ext_modules = translate(compiled_files(read_pyproject()["tool"]["swarm"], ROOT))
+        self.distribution.ext_modules = translate(
+            compiled_files(read_pyproject()["tool"]["swarm-build"], ROOT)
+        )
         self.swig_opts = None  # setuptools splits it once more in the second round
         self.finalize_options()
         self.parallel = worker_count()

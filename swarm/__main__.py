@@ -8,9 +8,11 @@ def main() -> None:
     words = sys.argv[2:]
     if sys.argv[1:2] == ["python"] and words and (words[0] in ("-m", "-c") or words[0][:1] != "-"):
         from swarm.cli.tools.launcher import launch
+        from swarm.client.project.quick_look import may_have_options_here
 
-        try:  # noqa: SIM105 - contextlib is slow to load
-            sys.exit(launch(words, {}, {}))
+        try:
+            if not may_have_options_here():
+                sys.exit(launch(words, {}, {}))
         except Exception:  # noqa: BLE001, S110 - nothing has started; the full command explains the error
             pass
     from swarm.cli.main import main as run_command

@@ -29,7 +29,7 @@ version = "1"
 optional-dependencies.build = ["mypy"]
 [tool.setuptools]
 packages = ["swarm", "swarm.core"]
-[tool.swarm.compiled]
+[tool.swarm-build.compiled]
 "swarm.core" = ["timers"]
 """
 ON_A_LAPTOP = "import build_host; build_host.why_unsuited = str"

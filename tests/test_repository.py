@@ -63,7 +63,7 @@ def test_the_expected_build_is_tested() -> None:
 
 @installed_run_only
 def test_every_module_of_the_group_is_compiled_or_none(setup_script: ModuleType) -> None:
-    for file in setup_script.compiled_files(PYPROJECT["tool"]["swarm"], ROOT):
+    for file in setup_script.compiled_files(PYPROJECT["tool"]["swarm-build"], ROOT):
         name = file.removesuffix(".py").replace("/", ".").removesuffix(".__init__")
         spec = importlib.util.find_spec(name)
         assert spec is not None, name
@@ -112,7 +112,7 @@ def test_missing_compiler_is_named(setup_script: ModuleType, monkeypatch: pytest
 
 
 def test_lists_of_the_build_name_existing_modules(setup_script: ModuleType, tmp_path: Path) -> None:
-    files = setup_script.compiled_files(PYPROJECT["tool"]["swarm"], ROOT)
+    files = setup_script.compiled_files(PYPROJECT["tool"]["swarm-build"], ROOT)
     assert "swarm/core/timers.py" in files
     assert "swarm/core/errors.py" not in files
     with pytest.raises(SystemExit, match="names swarm/core/gone"):
@@ -124,7 +124,7 @@ def module_of(path: Path) -> str:
 
 
 def test_inheritance_between_compiled_and_interpreted_modules(setup_script: ModuleType) -> None:
-    files = setup_script.compiled_files(PYPROJECT["tool"]["swarm"], ROOT)
+    files = setup_script.compiled_files(PYPROJECT["tool"]["swarm-build"], ROOT)
     paths = [path for top in ("swarm", "sims", "tests", "examples") for path in (ROOT / top).rglob("*.py")]
     texts = {module_of(path): path.read_text(encoding="utf-8") for path in paths}
     texts = {name: text for name, text in texts.items() if re.search(r"(?m)^ *class |^__all__", text)}
@@ -158,7 +158,7 @@ def test_pure_packages_are_the_ones_under_contract() -> None:
     settings = tomllib.loads((ROOT / "tools/import_contracts.toml").read_text(encoding="utf-8"))
     contracts = settings["tool"]["importlinter"]["contracts"]
     forbidden = next(contract for contract in contracts if contract["id"] == "pure")
-    assert forbidden["source_modules"] == PYPROJECT["tool"]["swarm"]["pure"]
+    assert forbidden["source_modules"] == PYPROJECT["tool"]["swarm-build"]["pure"]
 
 
 @pytest.mark.parametrize("page", ["task-path", "protocol", "testing", "simulation-testing"])
@@ -212,7 +212,7 @@ def test_the_makefile_uses_nothing_that_came_after_apples_make() -> None:
 
 
 def test_pure_modules_import_only_pure_modules() -> None:
-    settings = PYPROJECT["tool"]["swarm"]
+    settings = PYPROJECT["tool"]["swarm-build"]
     places = [ROOT / name.replace(".", "/") for name in settings["pure"] + settings["simulator"]]
     pure = [file for one in places for file in list(one.rglob("*.py")) or [one.with_suffix(".py")]]
     names = set(map(module_of, pure))

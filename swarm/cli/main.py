@@ -11,6 +11,7 @@ import errno
 import importlib
 import io
 import os
+import re
 import sys
 import warnings
 from typing import TYPE_CHECKING, Any, Final, NoReturn
@@ -105,6 +106,8 @@ COMMANDS["mpiexec"] = COMMANDS["mpirun"]  # an alias, which the help leaves out
 
 SENDING: Final = ("submit", "map", "run", "cron", "service", "hadoop", "mpirun", "mpiexec", "attach", "retry")
 """The commands that send the user's code and packages to nodes, rather than run it in this process."""
+_PATH_OPTION: Final = "--allow-missing-path"
+"""Stands for ``--allow-missing=PATH``. If click knew that a value may follow, it would take the script."""
 
 
 class Interrupted(Exception):
@@ -186,7 +189,11 @@ class LazyGroup(click.Group):
                 close = get_close_matches(name, [*COMMANDS, *others], 1)
                 cure = f"did you mean {close[0]!r}?" if close else "see `swarm --help`"
                 raise click.UsageError(f"no such command {name!r}; {cure}", ctx)
-        return super().resolve_command(ctx, args)
+        found, command, words = super().resolve_command(ctx, args)
+        if command is not None and any([_PATH_OPTION in option.opts for option in command.params]):
+            end = words.index("--") if "--" in words else len(words)
+            words[:end] = [re.sub("^--allow-missing=", f"{_PATH_OPTION}=", word) for word in words[:end]]
+        return found, command, words
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands in the help, by purpose."""

@@ -115,6 +115,7 @@ class Mesh:
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
+        task_defaults: the options that the project gives to tasks which do not say theirs.
     """
 
     def __init__(self, transport: NetTransport, addresses: list[Address], name: str, job_name: str) -> None:
@@ -138,7 +139,8 @@ class Mesh:
         self.on_close: list[Callable[[bool], object]] = []
         self._once: dict[JobId, GraphJob] = {}
         self._naming = threading.Lock()  # one thread at a time asks whether a job of some name is there
-        self._plain: Final = Submitter(self, {})
+        self.task_defaults: Mapping[str, Any] = {}
+        self._plain = Submitter(self, {})
         self._loans = Loans(self, self.engine)
         self._site = Site(lambda: (transport.reach, self.engine.addresses()))
         self.desk: Final = Desk(self._site)
@@ -196,8 +198,10 @@ class Mesh:
 
     def use_workspace(self, workspace: WorkspaceOption, environment: Mapping[str, Any] | None) -> None:
         """Take those two arguments of :func:`connect`, before anything is submitted."""
-        self._folder = SessionFolder(workspace)
+        self._folder = SessionFolder(workspace, environment)
         self._jobs.prepare = self._folder.take_files_of
+        self.task_defaults = self._folder.project.task_defaults
+        self._plain = Submitter(self, {})
         self.use_environment(environment)
 
     def environment_for(self, workspace: object) -> dict[str, Any] | None:
@@ -274,6 +278,8 @@ class Mesh:
 
     def submit_task(self, task: Call | Program) -> Future[Any]:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
+        if self.task_defaults:
+            return self._plain.submit_built(task, (), {})
         return self.add_work(JobBuilder.add_task, task)
 
     def map(
@@ -324,7 +330,7 @@ class Mesh:
         on_error: str = "",
         priority: int = 0,
         id: str | None = None,  # noqa: A002 - what the command line calls it
-        reuse: bool = False,
+        reuse: bool | None = None,
         rerun: Iterable[Hashable] = (),
         dry_run: bool = False,
         detach: bool = False,
@@ -346,7 +352,7 @@ class Mesh:
                 cancelled; other work under that word, or other nodes in `keep`, are another job. None for a
                 new job each time.
             reuse: take the results of unchanged tasks from this user's latest graphs in this folder, if those
-                were run with `reuse` or by a submitted script.
+                were run with `reuse` or by a submitted script. By default as ``[tool.swarm]`` says.
             rerun: nodes that run in any case, or patterns with ``*`` and ``?``. It implies `reuse`.
             dry_run: print what would run with `reuse`, and why. The job is not submitted, and has no results.
             detach: it goes on without this program, and closing waits only until the mesh has it. Like one
@@ -375,10 +381,14 @@ class Mesh:
             if not chosen:
                 raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
         job.builder.is_named, self.following.may_leave = id is not None, True
+        if reuse is None:
+            reuse = id is None and self._folder.project.reuse
         reusing = self._begin_graph(job, reuse, nodes_named(rerun, graph), dry_run)
         try:
             with reusing.pickling if reusing else contextlib.nullcontext():
-                kept = self._add_graph(job, read_graph(graph, chosen), keep, defaults)
+                kept = self._add_graph(
+                    job, read_graph(graph, chosen), keep, {**self.task_defaults, **defaults}
+                )
             if ALLOWS_FAILURE in job.meta:
                 refuse_failing_whole(on_error)
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
@@ -1027,6 +1037,8 @@ def connect(
 ) -> Mesh:
     """Connect to a mesh: to the node of this host, else to known addresses, else to whoever answers nearby.
 
+    The table ``[tool.swarm]`` of the project's ``pyproject.toml`` adds paths, variables and task defaults.
+
     Args:
         address: ``host:port`` of a node to try first.
         mesh: an invitation; by default SWARM_MESH, the mesh that runs this function, the mesh of the node in
@@ -1046,7 +1058,7 @@ def connect(
         An open mesh; use it as a context manager.
 
     Raises:
-        ConfigError: a faulty invitation, address, name or environment.
+        ConfigError: a faulty invitation, address, name, environment or ``[tool.swarm]``.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
     return unopened_mesh(address, mesh, home, name, environment, output, workspace).open()

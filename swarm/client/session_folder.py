@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, final
 
 from swarm.client.processes.mailbox import process_box
+from swarm.client.project.options import ProjectOptions, project_options, project_paths
 from swarm.exec.ipc.environment import INHERITED_VARIABLE
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NO_WORKSPACE_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.folders.entered import entered
@@ -36,9 +37,11 @@ class SessionFolder:
         has_folder: whether tasks see the program's folder, and their files return to it.
         is_implicit: whether the program has not passed the option.
         follows: whether the workspace changes with the current directory.
+        project: the options of the program's project; an adapter's session has none.
     """
 
-    def __init__(self, option: WorkspaceOption) -> None:
+    def __init__(self, option: WorkspaceOption, given: Mapping[str, Any] | None = None) -> None:
+        self.project: Final = ProjectOptions() if option == INHERIT else _project_of(option, given)
         self.environment = self.bare = b""
         self.own: OwnFolder | None = None
         self.has_folder = self.follows = False
@@ -51,6 +54,9 @@ class SessionFolder:
     def use(self, given: Mapping[str, Any] | None) -> None:
         """Take the environment that the program names; raises ConfigError."""
         option = self._option
+        own_variables = _variables_in(given)
+        if self.project.variables and own_variables is not None:
+            given = {**(given or {}), "env_vars": {**self.project.variables, **own_variables}}
         is_inside = INHERITED_VARIABLE in os.environ or entered.tree is not None
         if option in (INHERIT, False) and not (given or is_inside):
             return
@@ -128,7 +134,9 @@ class SessionFolder:
         from swarm.client.specs import environments
 
         if option is not False:
-            return environments.with_live_workspace({"inherit": self.bare}, option)
+            return environments.with_live_workspace(
+                {"inherit": self.bare}, option, of_project=_paths_beside(option)
+            )
         if not (self.has_folder or self.own):
             return None
         bare = environments.with_workspace_of(b"", self.bare, self)
@@ -148,18 +156,41 @@ class SessionFolder:
         workspace = environments.program_workspace(live.root, is_live=False)
         workspace.send_ahead(environments.named_by_program())
         paths = self.follows or self._option
-        return self._on_bare(environments.with_live_workspace(None, workspace, paths), self.bare)
+        folder = environments.with_live_workspace(None, workspace, paths, _paths_beside(paths))
+        return self._on_bare(folder, self.bare)
 
     def _live(self, bare: bytes, option: object) -> bytes:
         from swarm.client.specs.environments import with_live_workspace
 
-        return self._on_bare(with_live_workspace(None, option), bare)
+        return self._on_bare(with_live_workspace(None, option, of_project=_paths_beside(option)), bare)
 
     def _on_bare(self, folder: dict[str, Any], bare: bytes) -> bytes:
         from swarm.client.specs.environments import packed_environment, with_workspace_of
 
         packed = packed_environment(folder, self)
         return with_workspace_of(packed, bare, self) if bare else packed
+
+
+def _project_of(option: WorkspaceOption, given: Mapping[str, Any] | None) -> ProjectOptions:
+    project = project_options(_paths_in(option), map(str, _variables_in(given) or ()))
+    return project if NODE_VARIABLE in os.environ else project.passing_defaults()  # there tasks inherit them
+
+
+def _paths_in(option: object) -> list[str]:
+    return list(map(str, option)) if isinstance(option, list | tuple) else []
+
+
+def _paths_beside(option: object) -> tuple[Path, ...]:
+    """Return those of the project around the current folder, which the program may have changed."""
+    return project_paths(_paths_in(option))
+
+
+def _variables_in(environment: object) -> Mapping[str, Any] | None:
+    """Return those of an environment; None if it has a fault, which packing names."""
+    if not isinstance(environment, Mapping):
+        return None if environment else {}
+    variables = environment.get("env_vars") or {}
+    return variables if isinstance(variables, Mapping) else None
 
 
 def _current_folder() -> str:

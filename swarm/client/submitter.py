@@ -39,6 +39,8 @@ _AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, *_VIEWS
 class Target(Owner, Protocol):
     """What a submitter needs of `swarm.Mesh`."""
 
+    task_defaults: Mapping[str, Any]
+
     @property
     def engine(self) -> Engine:
         """Sends the calls."""
@@ -79,7 +81,8 @@ class Submitter:
                 f"unknown option {key!r}; known are {known}{', '.join(sorted(PROCESS_OPTIONS))}"
             )
         self._not_for_tasks: Final = sorted(PROCESS_OPTIONS & chosen.keys())
-        self._split: Final = split_options({key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS})
+        for_tasks = {key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS}
+        self._split: Final = split_options({**target.task_defaults, **for_tasks})
 
     def options(self, **options: Any) -> Submitter:
         """Return a submitter with some options changed."""
@@ -96,7 +99,7 @@ class Submitter:
         if type(function) is FunctionType and not self._not_for_tasks:
             outputs, name, options = self._split
         elif isinstance(function, (Call, Program)):
-            return self._submit_built(function, args, kwargs)
+            return self.submit_built(function, args, kwargs)
         else:
             outputs, name, options = self._split_for(function)
         name = name or function_name(function)
@@ -160,14 +163,15 @@ class Submitter:
             raise ConfigError(f"in_flight is a whole number, at least 1, not {in_flight!r}")
         return self._starter(function, kwargs, LazyBatch())
 
-    def _submit_built(
+    def submit_built(
         self, work: Call | Program, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Future[Any]:
         """Submit a new run of a task or program; as an argument it stands for that run from now on."""
         if args or kwargs:
             raise LocalProtocolError(why_no_more(work, kwargs))
         self._check_for_tasks()
-        future = self.target.add_work(JobBuilder.add_task, with_options(work, self._chosen))
+        defaults = {key: value for key, value in self.target.task_defaults.items() if key not in work.chosen}
+        future = self.target.add_work(JobBuilder.add_task, with_options(work, defaults | self._chosen))
         work.future = future
         return future
 
@@ -180,7 +184,7 @@ class Submitter:
         if isinstance(function, (Call, Program)):
             raise LocalProtocolError(f"{function!r} has its arguments already; give it to submit()")
         if isinstance(function, Preset):
-            return split_options({**function.chosen, **self._chosen})
+            return split_options({**self.target.task_defaults, **function.chosen, **self._chosen})
         return self._split
 
     def spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:

@@ -376,6 +376,19 @@ def test_a_programs_graph_fails_if_a_task_misses_the_users_data(both, work):
     laptop.run("python", "dag.py")
 
 
+@OTHER_PATH
+def test_allow_missing_can_name_one_path(both):
+    laptop, _ = both
+    script = "import os; print(*map(os.path.exists, ['../common/rates', '../other/names']))"
+    write({"../common/rates": "new", "../other/names": "new", "look.py": script})
+    errors = laptop.run("submit", "--allow-missing=../common/rates", "look.py", code=1)[1]
+    last = next(line for line in errors.splitlines() if "looked in vain" in line)
+    assert ("other" in last, "rates" in last) == (True, False), errors
+    words = ["--allow-missing=../common/rates", "--allow-missing=../other", "look.py"]
+    assert laptop.run("submit", *words)[0] == "False False\n"
+    assert laptop.run("submit", "--allow-missing", "look.py")[0] == "False False\n"
+
+
 @pytest.mark.parametrize(
     "use", ['"~/.toolrc").expanduser().exists()', '"~/common/rates").expanduser().write_text("")']
 )

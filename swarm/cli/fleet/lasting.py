@@ -75,6 +75,7 @@ def command_options(command: C) -> C:
 
 def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, Any]]:
     """Return the command, and the options of the process that runs it."""
+    from swarm.client.project.options import project_options
     from swarm.fleet.commands import Command
     from swarm.folders import LastingFolder
     from swarm.registry.records import BadService, check_id
@@ -93,8 +94,11 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     if len(words) == 1 and " " in program and not shutil.which(program):
         raise click.UsageError(f"no shell splits the command, so write: -- sh -c {shlex.quote(program)}")
     _check_operators(words)
-    variables = variables_in(given["env"])
-    options = {"tags": list(given["tag"]), "cpus": given["cpus"], "memory": given["memory"]}
+    project = project_options(given["shared"], given["env"]).passing_defaults()
+    given["shared"] = [*given["shared"], *map(Path, project.with_words())]
+    variables = {**project.variables, **variables_in(given["env"])}
+    tags = list(given["tag"]) or project.task_defaults.get("tags")
+    options = {"tags": tags, "cpus": given["cpus"], "memory": given["memory"]}
     command = Command(list(words), variables, LastingFolder())
     return command, {key: value for key, value in options.items() if value}
 

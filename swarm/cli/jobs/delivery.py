@@ -184,7 +184,7 @@ class Delivery:
 
     def report_unrelocated(self) -> list[str]:
         """Name the files that work only on a node, and return them."""
-        from swarm.client.management.misses import allows_missing
+        from swarm.client.specs.allowed_misses import allows_missing
 
         found = {name for saver in (self._tree, self._folder) if saver for name in saver.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from swarm.cli.shared import complain
 from swarm.client.errors import Refused
-from swarm.client.management.misses import allows_missing
 from swarm.client.management.queries import ASK_TIMEOUT_S, task_rows
 from swarm.client.management.results import CREATED, Listing, Result
+from swarm.client.specs.allowed_misses import allows_missing
 from swarm.core.ids import short
 from swarm.trees.layout import steps_to
 

@@ -30,9 +30,9 @@ from swarm.cli.shared import (
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
-from swarm.client.management.misses import allows_missing
 from swarm.client.management.queries import ENDED, asker, job_row
 from swarm.client.management.results import list_results
+from swarm.client.specs.allowed_misses import allowed_paths, allows_missing
 from swarm.core.errors import SwarmError
 from swarm.core.ids import short
 
@@ -171,7 +171,7 @@ def _other_words(args: RetryArguments, folder: Path) -> list[str]:
         words.append("--tree")
     if allows_missing():
         words.append("--allow-missing")
-    return words
+    return words + [f"--allow-missing-path={path}" for path in allowed_paths()]
 
 
 def _set_limits(job: ClientJob, args: RetryArguments) -> None:

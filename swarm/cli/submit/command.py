@@ -21,7 +21,7 @@ from swarm.cli.submit.input_files import (
     writable_among,
 )
 from swarm.cli.submit.launch import Kept, Work, launch
-from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination
+from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination, with_project
 from swarm.cli.windows_words import local_path, with_slashes
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
@@ -99,13 +99,14 @@ def submit_command(words: tuple[str, ...], **values: Any) -> int:
     The job keeps running if this computer sleeps or disconnects; Ctrl-C cancels it. Exits with 1 if the job
     failed.
     """
-    args = SubmitArguments(**{**values, "reuse": values["reuse"] or bool(values["rerun"])})
+    args = SubmitArguments(**values)
     if not words:
         raise click.UsageError("name a file to run, or a program after --command --")
     if args.is_command and args.is_module:
         raise click.UsageError("put the command after `--`: swarm submit --command -- python -m MODULE")
     words = tuple(with_slashes(words if args.is_command else [local_path(words[0]), *words[1:]]))
     is_script = not args.is_command and (args.is_module or words[0].lower().endswith(SCRIPT_ENDINGS))
+    args = with_project(args, is_script or (args.workspace and not args.is_command), is_script)
     in_place = [f"{IN_PLACE_VARIABLE}=1"] if is_script and args.workspace else []
     options = task_options(replace(args, env=(*args.env, *in_place)))
     _check_combinations(words, args, is_script)

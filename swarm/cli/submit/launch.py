@@ -29,8 +29,8 @@ from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.arguments import JobArguments
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
-from swarm.client.management.misses import allows_missing
 from swarm.client.management.results import STDOUT, Result
+from swarm.client.specs.allowed_misses import allows_missing
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.ids import short
 from swarm.wire.messages import INLINE_SIZE_MAX

@@ -27,7 +27,7 @@ from swarm.cli.submit.map_items import (
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_tasks import MapTasks
-from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination
+from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination, with_project
 from swarm.cli.windows_words import local_paths, with_slashes
 from swarm.client.shrinking import ShrunkList
 from swarm.exec.placeholders.template import Item, Row, Template, check_syntax, split_sources
@@ -116,7 +116,7 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     Standard output is printed in input order. Failed tasks do not stop the others; they are listed at the end
     and the exit code is 1.
     """
-    args = MapArguments(**{**values, "reuse": values["reuse"] or bool(values["rerun"])})
+    args = with_project(MapArguments(**values), bool(values["workspace"] or values["working_dir"]))
     verbatim = args.verbatim
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
     command = with_slashes(command[:1]) + command[1:] if verbatim else with_slashes(command)

@@ -16,7 +16,16 @@ import click
 from swarm.cli.help_sections import SectionedCommand
 from swarm.cli.jobs.retrying.submissions import WORDS
 from swarm.cli.jobs.save_options import save_options
-from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option, with_options
+from swarm.cli.shared import (
+    C,
+    Duration,
+    is_given,
+    json_option,
+    mesh_options,
+    size_option,
+    wait_option,
+    with_options,
+)
 from swarm.cli.submit.arguments import EnvironmentArguments, JobArguments
 
 if TYPE_CHECKING:
@@ -78,8 +87,7 @@ def job_options(command: C) -> C:
             "--dry-run", is_flag=True, help="Check the job, and list its files and the nodes for each task."
         ),
         click.option(
-            "--reuse",
-            is_flag=True,
+            "--reuse/--no-reuse",
             help="Reuse the unchanged tasks of graphs or maps that you have submitted from this folder.",
         ),
         click.option(
@@ -208,6 +216,34 @@ def _redundancy(args: JobArguments) -> dict[str, Any]:
     if quorum is None and any([value is not None for value in named.values()]):
         raise click.UsageError("the options of redundant runs need --quorum, for example --quorum 2")
     return named
+
+
+def with_project(args: A, may_reuse: bool, is_script: bool = False) -> A:
+    """Return the options with those of the project, unless the command line has its own.
+
+    Args:
+        args: as typed.
+        may_reuse: whether the work can be reused.
+        is_script: whether it passes the defaults on to its tasks. Limits meant for those would end it.
+    """
+    from swarm.client.project.options import TASK_KEYS, project_options
+
+    project = project_options(args.shared, args.env)
+    defaults = dict(project.task_defaults)
+    changes: dict[str, Any] = {}
+    for key, keyword in TASK_KEYS.items():
+        if keyword not in defaults:
+            continue
+        if (typed := getattr(args, key)) not in (None, ()):
+            defaults[keyword] = typed
+        elif key == "tag" or not is_script:
+            changes[key] = defaults[keyword]
+    project = project._replace(task_defaults=defaults).passing_defaults()
+    if args.workspace:
+        changes["shared"] = (*args.shared, *map(Path, project.with_words()))
+    is_reusing = project.reuse and may_reuse and not args.idempotency_key
+    reuse = bool(args.rerun) or (args.reuse if is_given("reuse") else is_reusing)
+    return replace(args, env=(*project.env_words(), *args.env), reuse=reuse, **changes)
 
 
 def with_destination(args: A) -> A:

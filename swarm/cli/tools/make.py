@@ -19,6 +19,7 @@ import click
 
 from swarm.cli.tools.launcher import is_remote_by_default
 from swarm.cli.tools.python import assigned_in, python_command, settings_of
+from swarm.client.project.options import project_options
 from swarm.exec.isolation.usage import can_measure, cpu_seconds, process_tree
 from swarm.pools import summary
 from swarm.pools.commands.shim import MAKE_OPTION, guarding, install, variables_of
@@ -72,6 +73,7 @@ def make_command(
     """  # noqa: D301 - click's mark
     if os.name == "nt":
         raise click.UsageError("this needs a Unix shell; on Windows, run it in WSL")
+    variables = (*project_options(given["paths"], variables).env_words(), *variables)
     settings, _ = settings_of(workers=0, same_python=False, variables=(), **given)
     environment = variables_of(os.getpid()) or dict(os.environ)  # Python may have set LC_CTYPE
     environment |= assigned_in(variables)

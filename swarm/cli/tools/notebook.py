@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any, Final, final
 
 from swarm.cli.tools.launcher import is_remote_by_default
+from swarm.client.project.quick_look import may_have_options_here
 from swarm.exec.runtime.startup import sitecustomize as startup
 from swarm.pools import spread, summary
 from swarm.pools.driver import drivers
@@ -25,6 +26,8 @@ def load(shell: Any) -> None:
     """Spread the pools that a shell makes from now on."""
     if shell not in _loaded:
         _loaded[shell] = _Extension(shell)
+        if may_have_options_here():
+            _set_options("")
 
 
 def unload(shell: Any) -> None:

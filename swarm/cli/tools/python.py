@@ -97,6 +97,11 @@ def settings_of(
     timeline: bool = False,
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the pools' options and the program's variables for the command's options; raises UsageError."""
+    from swarm.client.project.options import project_options
+
+    project = project_options(paths, variables)
+    paths = (*paths, *project.with_words())
+    variables = (*project.env_words(), *variables)
     environment = {**os.environ, **assigned_in(variables)}
     names = [variable.partition("=")[0] for variable in variables]
     for name in set(names) - environment.keys():

@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_row, task_rows
+from swarm.client.specs.allowed_misses import allows_missing, may_miss
 from swarm.core.ids import short
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 from swarm.wire.live import STREAM_NOTES
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing
     from swarm.client.management.session import Session
     from swarm.exec.ipc.missed_files import Miss
-
-
-def allows_missing() -> bool:
-    """Return whether the user accepts such results, by ``--allow-missing`` or its variable."""
-    return os.environ.get(ALLOW_MISSING_VARIABLE) == "1"
 
 
 def misses_of(
@@ -44,7 +38,7 @@ def misses_of(
         if "script" in row:  # its results arrive only at its end, so it has missed what came meanwhile
             since += row["wall_s"] or 0.0
         found = [miss for note in dict.fromkeys(notes) for miss in misses_in(note, origins or stored, since)]
-        if found := [miss for miss in found if miss.is_data]:
+        if found := [miss for miss in found if miss.is_data and not may_miss(miss.path)]:
             # A task that has failed for want of a path may have run again on a node that has it.
             tasks = task_rows(opened, short(job))
             nodes = {row["node"] for row in tasks if not age or row["state"] == "done"}

@@ -24,7 +24,7 @@ import io
 import json
 import os
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from pathlib import Path
 from types import ModuleType
@@ -283,11 +283,11 @@ def take_files_along(environment: bytes) -> None:
 
 
 def with_live_workspace(
-    environment: Mapping[str, Any] | None, more: object, paths: object = True
+    environment: Mapping[str, Any] | None, more: object, paths: object = True, of_project: Iterable[Path] = ()
 ) -> dict[str, Any]:
     """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError.
 
-    If `more` is the workspace itself, `paths` is that option.
+    If `more` is the workspace itself, `paths` is that option. `of_project` has those of ``[tool.swarm]``.
     """
     paths = paths if isinstance(more, Workspace) else more
     paths = [] if paths is True else paths
@@ -297,6 +297,11 @@ def with_live_workspace(
     workspace = more if isinstance(more, Workspace) else program_workspace()
     for path in paths:
         workspace.add(os.path.expanduser(path))  # noqa: PTH111 - a Path may raise
+    for path in of_project:
+        if path.is_relative_to(workspace.root):
+            workspace.add(path)
+        else:  # the program runs in a subfolder
+            workspace.include(path)
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
     own = [file for file in files if "-packages" not in file and not file.startswith(_STANDARD_LIBRARY)]
     workspace.send_ahead([file for file in own if file.endswith(".py")])

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say
+from swarm.client.specs.allowed_misses import may_miss
 from swarm.client.specs.held_writes import HeldWrites, holder
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.exec.ipc.missed_files import advice_for, misses_in
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
 from swarm.trees.originals import APPENDED, CLAIMED
@@ -291,21 +291,19 @@ class SessionFiles:
         fields: Any = unpack_untrusted(payload)
         inode, rows = fields
         project = next(workspace.root for workspace in list(self._packs) if workspace.header.inode == inode)
-        verdicts = [Finding(base, os.fsdecode(name), *rest).verdict(project) for base, name, *rest in rows]
-        if os.environ.get(ALLOW_MISSING_VARIABLE) == "1":
-            verdicts = [TOLERATED if verdict == DIFFERENT else verdict for verdict in verdicts]
-        return bytes(verdicts)
+        return bytes(
+            [_verdict(Finding(base, os.fsdecode(name), *rest), project) for base, name, *rest in rows]
+        )
 
     def _missed(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
         inode, note = fields
         workspace = next(workspace for workspace in list(self._packs) if workspace.header.inode == inode)
-        is_allowed = os.environ.get(ALLOW_MISSING_VARIABLE) == "1"
-        for miss in () if is_allowed else misses_in(note, [str(workspace.root)], time.time()):
+        for miss in misses_in(note, [str(workspace.root)], time.time()):
             is_inside = workspace.is_partial and miss.path.is_relative_to(workspace.root)
             is_relative = not miss.pattern.startswith(("/", "~/"))
             is_listed = miss.name in workspace.returned or workspace.covers(miss.path)
-            if is_listed or not (miss.is_data or (is_inside and is_relative)):
+            if is_listed or may_miss(miss.path) or not (miss.is_data or (is_inside and is_relative)):
                 continue
             why = f"{workspace.header.why_partial}; " if is_inside else "it is outside the workspace; "
             cure = advice_for([miss])
@@ -341,6 +339,11 @@ class SessionFiles:
             if is_far and len(records) >= _FROM_PEER_BYTES_MIN:
                 self._holders[key] = (node, place, len(records))
         return pack(records)
+
+
+def _verdict(finding: Finding, project: Path) -> int:
+    verdict = finding.verdict(project)
+    return TOLERATED if verdict == DIFFERENT and may_miss(finding.path_here(str(project))) else verdict
 
 
 def _overlaid(lower: dict[str, Entry], upper: dict[str, Entry], names: set[str]) -> dict[str, Entry]:

@@ -12,11 +12,12 @@ from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
-from swarm.client.management.misses import allows_missing, misses_of
+from swarm.client.management.misses import misses_of
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
+from swarm.client.specs.allowed_misses import may_miss
 from swarm.client.steps.results import LayerFreed, StepResults, kept_as_it_was
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
@@ -151,7 +152,7 @@ class FileSaver:
             return GraphError(f"the files are saved, but in {stored[0]!r} a step left {UNRELOCATED}")
         names = {step.task: step.name for step in steps}
         for task, program in listing.unstarted(self._job):
-            if program.startswith(OUTSIDE_MARK) and not allows_missing():  # even if its note was lost
+            if program.startswith(OUTSIDE_MARK) and not may_miss(program[1:]):  # even if its note was lost
                 text = f"step {names.get(task, '')!r} used the node's {program[1:]!r} in place of yours"
                 return GraphError(f"the files are saved, but {text}; add it to workspace=[…]")
             if not absent_here([program], self._root):

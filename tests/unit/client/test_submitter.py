@@ -14,6 +14,7 @@ from tests.unit.client.client_harness import FakeOwner, take
 class Session:
     def __init__(self):
         self.job = ClientJob(b"j" * 10, {}, FakeOwner())
+        self.task_defaults = {}
 
     def add_work(self, add, *arguments):
         return add(self.job.builder, *arguments)

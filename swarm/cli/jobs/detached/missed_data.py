@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 import click
 
 from swarm.cli.shared import C, complain
-from swarm.client.management.misses import allows_missing, misses_of
+from swarm.client.management.misses import misses_of
 from swarm.client.management.queries import task_rows
+from swarm.client.specs.allowed_misses import allowed_paths, allows_missing
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
+from swarm.trees.walk import absolute, listed
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing
@@ -19,15 +21,26 @@ if TYPE_CHECKING:
 
 
 def allow_missing_option(command: C) -> C:
-    """Add ``--allow-missing``, which :func:`allows_missing` reads."""
+    """Add ``--allow-missing``, which :func:`allows_missing` reads, and its form with a path."""
+    command = click.option(
+        "--allow-missing-path", multiple=True, hidden=True, expose_value=False, callback=_allow_paths
+    )(command)
     return click.option(
         "--allow-missing",
         is_flag=True,
         expose_value=False,
         callback=lambda _ctx, _option, value: value and os.environ.update({ALLOW_MISSING_VARIABLE: "1"}),
         help="Succeed even if tasks looked in vain for files or programs that only this computer has, "
-        "or stored a path that only their node has.",
+        "or stored a path that only their node has. --allow-missing=PATH accepts only that file or folder.",
     )(command)
+
+
+def _allow_paths(_ctx: click.Context, _option: click.Parameter, paths: tuple[str, ...]) -> None:
+    if "" in paths:
+        raise click.UsageError("--allow-missing= needs a path; without the =, it accepts everything")
+    if paths and not allows_missing():
+        whole = [str(absolute(os.path.expanduser(path))) for path in paths]  # noqa: PTH111 - a Path may raise
+        os.environ[ALLOW_MISSING_VARIABLE] = os.pathsep.join([*allowed_paths(), *whole])
 
 
 def report_missed(
@@ -41,7 +54,6 @@ def report_missed(
         origins: the folders that its files came from, if the job does not store them.
     """
     from swarm.exec.ipc.missed_files import advice_for
-    from swarm.trees.walk import listed
 
     misses = misses_of(opened, results, heard, origins)
     names = sorted({miss.name for miss in misses})
