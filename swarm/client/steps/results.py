@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from hashlib import blake2b
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, final
 
 from swarm.client.console.stderr import say_once
 from swarm.client.management.queries import ASK_TIMEOUT_S
@@ -28,13 +28,12 @@ from swarm.wire.stacks import freed_size
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge
+from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
 from swarm.workspace.steps.records import StepRecord, from_behind_task_record, step_records_untrusted
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
-
-_NO_USES: Final = StepRecord((0, 0), (), "", "", is_checked=False, is_stacked=True)
 
 
 class LayerFreed(StorageError):
@@ -142,28 +141,24 @@ class StepResults:
     def graph_records(self, listing: Listing) -> list[StepRecord]:
         """Return the records of all ended tasks of a graph, with their edges, for `missing_edges`."""
         steps = {outputs[-1].order: outputs[-1] for outputs in listing if outputs[-1].step}
-        found: dict[int, list[StepRecord]] = {}
+        found: dict[int, EndedTask] = {}
         for job, order_of in listing.orders():  # a retry comes before the job that it goes on from
             rows = self._opened.call("outcomes", {"job": job, "steps": True}, ASK_TIMEOUT_S)
             for task, name, producers, of_success, of_failure in rows:
                 if task < 0:  # those that targets have left out
                     for record in self._parse(of_failure):
                         parents = tuple(map(order_of, record.parents))
-                        number = order_of(record.order[0])
-                        found[number] = [record._replace(order=(number, 0), parents=parents)]
+                        found[order_of(record.order[0])] = EndedTask(parents, (record,))
                 elif (number := order_of(task)) not in found:
                     own = without_origin(of_success)
                     if own != of_success:
                         self._reused.add((job, task))
                     runs = self.records(steps[number]) if number in steps else []
-                    runs = runs or self._parse(of_failure or from_behind_task_record(own)) or [_NO_USES]
-                    parents = tuple(map(order_of, producers))
-                    found[number] = [
-                        _placed(run, number, name, False)._replace(parents=parents) if run.is_stacked else run
-                        for run in runs
-                    ]
-        numbered = [run for runs in found.values() for run in runs if not run.is_stacked]
-        return numbered or _with_fan_outs_joined(found)
+                    runs = runs or self._parse(of_failure or from_behind_task_record(own))
+                    placed = tuple([_placed(run, number, name, False) for run in runs])
+                    found[number] = EndedTask(tuple(map(order_of, producers)), placed)
+        numbered = [run for ended in found.values() for run in ended.runs if not run.is_stacked]
+        return numbered or with_edges(found)
 
     def unrelocated(self, steps: list[Result]) -> list[str]:
         """Return the files whose last version works only on its node."""
@@ -235,23 +230,6 @@ def _placed(record: StepRecord, task: int, name: str, is_reused: bool) -> StepRe
         name=record.name or name,
         is_reused=record.is_reused or is_reused,
     )
-
-
-def _with_fan_outs_joined(runs_by_task: dict[int, list[StepRecord]]) -> list[StepRecord]:
-    """Return some records with all items of a fan-out as one step, which has the number of its first task."""
-    numbers: dict[int, int] = {}
-    firsts: dict[tuple[str, tuple[int, ...]], int] = {}
-    counts = Counter[int]()
-    joined = []
-    for task, runs in sorted(runs_by_task.items()):
-        parents = tuple({numbers[parent]: None for parent in runs[0].parents if parent in numbers})
-        is_item = runs[0].name != runs[0].step
-        number = numbers[task] = firsts.setdefault((runs[0].step, parents), task) if is_item else task
-        for run in runs:
-            patterns = () if counts[number] else run.for_files
-            joined.append(run._replace(order=(number, counts[number]), parents=parents, for_files=patterns))
-            counts[number] += 1
-    return joined
 
 
 def _archive(

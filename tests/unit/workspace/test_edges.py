@@ -9,6 +9,7 @@ import pytest
 
 from swarm.workspace.observations import Seen
 from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
+from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
 from swarm.workspace.steps.layers import FILE, TAIL
 from swarm.workspace.steps.reachability import Reachability
 from swarm.workspace.steps.records import StepRecord
@@ -49,6 +50,22 @@ def test_a_reader_conflicts_with_the_one_unordered_writer_among_many():
     chain = [run(number, [number - 1][:number], ["state"]) for number in range(50)]
     (edge,) = missing_edges([*chain, run(50, [48], reads=[("state", 48)])])
     assert (edge.user.name, edge.use, edge.writer.name) == ("50", "reads", "49")
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_tasks_without_files_still_order_the_others(seed):
+    draw = random.Random(seed)
+    parents = {task: tuple(draw.sample(range(task), min(task, draw.randrange(3)))) for task in range(14)}
+    writer, reader = sorted(draw.sample(range(14), 2))
+    runs = {writer: (run(writer, writes=["table"]),), reader: (run(reader, reads=[("table", -1)]),)}
+    records = with_edges({task: EndedTask(some, runs.get(task, ())) for task, some in parents.items()})
+    assert bool(missing_edges(records)) != networkx.has_path(networkx.DiGraph(parents), reader, writer)
+
+
+def test_tasks_without_files_cost_no_records():
+    tasks = {task: EndedTask((task - 1,) if task % 2 else (), ()) for task in range(1000)}
+    tasks[1000] = EndedTask(tuple(tasks), (run(1000, writes=["report"]),))
+    assert [record.name for record in with_edges(tasks)] == ["1000"]
 
 
 def chain(count):
