@@ -34,6 +34,8 @@ _IMPORTERS = (
     "importlib.metadata",
     "importlib_metadata",
 )
+_UNORDERED = ("swarm.exec.isolation.usage", "swarm.exec.runtime.calls.outside_writes")
+"""These list the node's own folders for each command."""
 
 
 class _Entries:
@@ -73,7 +75,10 @@ class _Ordered:
 
     def __call__(self, path: Any = None) -> Any:
         caller = sys._getframe().f_back  # noqa: SLF001 - documented
-        if caller and caller.f_globals.get("__name__") in _IMPORTERS and isinstance(path, str):
+        module = caller.f_globals.get("__name__") if caller else None
+        if module in _UNORDERED:
+            return self.__wrapped__(path)
+        if module in _IMPORTERS and isinstance(path, str):
             if self.__name__ == "listdir":
                 return self.__wrapped__(
                     f"{path or '.'}/././."

@@ -126,6 +126,7 @@ class TaskTree(TaskFolder):
         self._entrance: tuple[int, os.stat_result] | None = None  # a descriptor of the folder
         self._beside: FilesBeside | None = None
         self._may_hold_files = False
+        self._is_restored = False  # by `gather`, with nothing put into it since
         self._returned = home / "returned"  # what a call has written, until the client has it
         self.left: Left | None = None
         self.passes_files: Final = passes_files
@@ -214,6 +215,7 @@ class TaskTree(TaskFolder):
         if layers or self._needs_showing:
             self._needs_showing = True
             given = [(layer.digest, layer.source(), layer.encoding) for layer in layers]
+            self._is_restored = False
             self.height = self.watcher.files.overlay.show(given, True)
             importlib.invalidate_caches()
             self.layers = layers
@@ -345,6 +347,7 @@ class TaskTree(TaskFolder):
             raise written_outside(names[0])
 
     def adopt(self, digests: Mapping[str, bytes] = {}, /) -> None:
+        self._is_restored = False
         self.watcher.adopt(dict(digests))
 
     def undo_changes(self) -> list[str]:
@@ -361,6 +364,7 @@ class TaskTree(TaskFolder):
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place and self._may_hold_files else None
         gathered = self.watcher.changes.gather(target, goes_on, open_files, relocated.paths.outward)
+        self._is_restored = not goes_on
         self.unrelocated = gathered.unrelocated
         self.notes = gathered.notes
         self.held = gathered.held
@@ -393,6 +397,8 @@ class TaskTree(TaskFolder):
         locked = self._locked
         named = self.named
         self.named = []
+        if not (locked or self._is_deferring or self._has_news()):
+            return
         denied = locked.take_denied() if locked else ""
         self.link.clear_alarm()
         if self._is_deferring:  # a folder that was built since may have taken the last watch
@@ -497,6 +503,7 @@ class TaskTree(TaskFolder):
             self._is_deferring = False
             self.watcher.files.tree.build_deferred()
             self.link.events.is_complete = self.watcher.files.tree.is_watched()
+        self._is_restored = False
         try:
             return self._threads.run(run, self.link.attempt.kind == KIND_PROGRAM) if self._threads else run()
         except NeedsPrivileges as obstacle:
@@ -506,7 +513,8 @@ class TaskTree(TaskFolder):
             self.check_folders()
             return self.run_program(run, say)
         finally:
-            self.undo_changes()
+            if not (self._is_restored and self.link.events.is_complete) or self._has_news():
+                self.undo_changes()
 
     def as_seen(self, _place: Path, /) -> Path:
         return self.seen_folder
