@@ -11,12 +11,12 @@ from swarm.client.inference.variables import (
     OF_THE_SESSION,
     OF_THIS_COMPUTER,
     is_plain_setting,
-    looks_secret,
     word_for,
 )
 from swarm.exec.ipc.submitter import enter_locale
 from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
+from swarm.formats.secrets import looks_secret
 from swarm.trees.scripts import variables_used as variables_used  # noqa: PLC0414 - for adapters
 
 if TYPE_CHECKING:

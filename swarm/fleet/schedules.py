@@ -40,6 +40,7 @@ from swarm.fleet.commands import (
     stoppable,
 )
 from swarm.fleet.expressions import normalized
+from swarm.formats.secrets import masked_words
 from swarm.home.maintenance import boot_clock_s
 from swarm.home.own_node import ask_mesh
 from swarm.trees.changes import SELECTION_VARIABLE
@@ -176,7 +177,7 @@ def add(
     meta = {
         "schedule": schedule.expression,
         "time_zone": zone_named(zone),
-        "command": shlex.join(command.argv),
+        "command": shlex.join(masked_words(command.argv)),
     }
     chosen = {
         **options,

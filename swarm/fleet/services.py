@@ -31,6 +31,7 @@ from swarm.fleet.commands import (
     stoppable,
 )
 from swarm.fleet.watching import runners, status_of
+from swarm.formats.secrets import masked_words
 from swarm.home.api_client import call_local
 from swarm.home.own_node import node_home
 from swarm.wire.processes import FIND
@@ -71,7 +72,7 @@ def run(mesh: Mesh, service: Service, on_each: bool) -> str:
     cure = f"the service {name!r} exists; choose another name, or run `swarm service stop {name}` first"
     meta = {
         "service": name,
-        "command": shlex.join(service.command.argv),
+        "command": shlex.join(masked_words(service.command.argv)),
         "each": on_each,
         **service.options.get("meta", {}),
     }
@@ -89,7 +90,7 @@ def run(mesh: Mesh, service: Service, on_each: bool) -> str:
 
 
 def _copies_of(service: Service) -> copies.Copies:
-    meta = {"service": service.name, "command": shlex.join(service.command.argv)}
+    meta = {"service": service.name, "command": shlex.join(masked_words(service.command.argv))}
     call = (keep_running, service._replace(options={}))
     return copies.Copies(NAMESPACE, service.name, call, meta, service.options)
 

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from swarm.core.errors import SwarmError
+from swarm.formats.secrets import masked
 
 CONSTRAINTS: Final = "constraints.txt"
 """The file that has the lines of all ``-c`` files."""
@@ -63,11 +64,6 @@ class Download(NamedTuple):
         with contextlib.suppress(OSError):
             return sum([path.stat().st_size for path in self.scratch.glob("*/*.whl")])
         return self.size
-
-
-def masked(text: str) -> str:
-    """Return a text without the passwords and tokens of its URLs."""
-    return re.sub(r"(?<!ssh)://[^/\s]+@", "://****@", text)
 
 
 def _bundled_pip() -> list[str]:

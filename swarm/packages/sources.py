@@ -14,11 +14,12 @@ from typing import Final, final
 from urllib.parse import unquote, urlsplit
 
 from swarm.core.errors import ConfigError
+from swarm.formats.secrets import masked
 from swarm.packages.active import active
 from swarm.packages.catalog import modified_ns
 from swarm.packages.installed import Installed, add_to_wheel, header
 from swarm.packages.pacing import DOWNLOAD_S, PACKED_PER_S, package_pacer
-from swarm.packages.pip import Download, PipFailed, masked, run_pip
+from swarm.packages.pip import Download, PipFailed, run_pip
 from swarm.packages.platforms import Platform, normalized, own_platform, required_name
 from swarm.packages.specifiers import allows
 from swarm.packages.wheel_cache import Release, WheelCache, metadata_of

@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarm.core.errors import ConfigError
-from swarm.packages.pip import masked
+from swarm.formats.secrets import masked
 
 if TYPE_CHECKING:
     from packaging.requirements import Requirement

@@ -188,6 +188,8 @@ class ByValuePickler(cloudpickle.Pickler):
         leave_environ(used)
         if late := [variable for variable in used if variable.startswith(LATE)]:
             used |= dict.fromkeys(late, self._sent and self._sent.late_variables_of(function))
+        if self._sent is not None and (secrets := self._sent.secrets_named_by(function)):
+            used[LATE] = secrets
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
         if first.get("__name__") != "__main__" or is_shared(function.__globals__):

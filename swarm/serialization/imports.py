@@ -13,12 +13,13 @@ import re
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from types import FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final, final
 
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SwarmError
+from swarm.formats.secrets import is_password, looks_secret, names_password, secret_values
 from swarm.serialization.hidden_globals import late_modules
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.namespaces import is_special
@@ -30,6 +31,7 @@ from swarm.serialization.sent_modules import (
     home_of,
     imported,
     kind_and_length,
+    kind_of_secret,
     late_variable,
     roots_of,
     with_variables,
@@ -59,6 +61,8 @@ class Imports:
         self._dump = dump
         self._visited: dict[object, object] = {}
         self._late: set[str] = set()
+        self._referred: list[object] = []  # what the pickle itself refers to
+        self._withheld: list[Variable] = []  # secrets that nothing has named so far
 
     def reduce(self, item: Any) -> Any:
         """Return how to import a module, a function or a class; NotImplemented if it cannot be imported."""
@@ -76,6 +80,12 @@ class Imports:
         """Return what gives the modules that a function imports in its body their variables."""
         return StandIn(with_variables, None, self._late_variables(function) if self._dump else [])
 
+    def secrets_named_by(self, function: FunctionType) -> StandIn | None:
+        """Note a function that is pickled by value; return what sets the withheld secrets that it names."""
+        self._referred.append(function)
+        named = self._take_named()
+        return StandIn(with_variables, None, named) if named else None
+
     def small_variables_of(self, module: ModuleType) -> list[Variable]:
         """Return the `own_variables` of a sent module. A large one counts as one that cannot be sent."""
         found: list[Variable] = []
@@ -91,6 +101,7 @@ class Imports:
             if name not in self._late:
                 # Pickled apart, since loading a variable imports its module.
                 apart = Imports(self.modules, self._dump, set())
+                apart._referred = [function]
                 apart._late = self._late = {*self._late, name}
                 found.append(late_variable(name, apart._variables(module)))
         return found
@@ -115,6 +126,7 @@ class Imports:
         """Return the variables of sent modules and classes that something reaches, once in a pickle."""
         found: list[Variable] = []
         waiting = [first] if self._dump else []
+        self._referred += waiting
         for item in waiting:
             if id(item) in self._visited:
                 continue
@@ -130,12 +142,39 @@ class Imports:
                     waiting.append(value)
                     if not _is_imported_too(owner, name, value):
                         found += self._variable(reference, owner, name)
-        return found
+        named = self._take_named()
+        marks = [(owner, UNSENT + name) for owner, name, *_ in named]
+        return [variable for variable in found if variable[:2] not in marks] + named
+
+    def _take_named(self) -> list[Variable]:
+        """Return the withheld secrets whose names occur in the code that the pickle can reach by name."""
+        if not self._withheld:
+            return []
+        words: set[str] = set()
+        seen: set[int] = set()
+        waiting = list(self._referred)
+        for item in waiting:
+            if id(item) in seen:
+                continue
+            seen.add(id(item))
+            waiting += self._parts_of(item)
+            if type(item) is FunctionType:
+                words.update(_words_in(item.__code__))
+                waiting += [
+                    value for key, value in self._visited.items() if type(key) is tuple and key[1] in words
+                ]
+        named = [variable for variable in self._withheld if variable[1] in words]
+        self._withheld = [variable for variable in self._withheld if variable[1] not in words]
+        return named
 
     def _variable(self, reference: object, owner: Any, name: str, may_send: bool = True) -> list[Variable]:
         value = vars(owner)[name]
         if may_send and (data := self._pickled(value)):
-            return [(reference, name, data, self._roots_in(owner, data))]
+            variable = (reference, name, data, self._roots_in(owner, data))
+            if not _holds_secret(name, value, data):
+                return [variable]
+            self._withheld.append(variable)
+            return [(reference, UNSENT + name, pickle.dumps(kind_of_secret(value), 5), None)]
         if not isinstance(owner, ModuleType) or _assigns_itself(owner, name):
             return []
         kind = type(value).__name__ if may_send else kind_and_length(value)
@@ -201,6 +240,25 @@ def own_variables(module: ModuleType) -> Iterator[tuple[Any, str]]:
             with contextlib.suppress(Exception):  # a lazy proxy may refuse to tell its class
                 if not _is_imported_too(owner, name, vars(owner)[name]):
                     yield owner, name
+
+
+def _holds_secret(name: str, value: object, data: bytes) -> bool:
+    """Return whether a variable may have a password or a key, given its pickle."""
+    if value is None or type(value) in (bool, int, float):
+        return False
+    if is_password(name) or (looks_secret("", value) if type(value) is str else names_password(data)):
+        return True
+    return any([os.fsencode(secret) in data for secret in secret_values()])
+
+
+def _words_in(code: CodeType) -> Iterator[str]:
+    """Yield the names and texts of some code and of the functions in it."""
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _words_in(constant)
+        elif isinstance(constant, str | tuple):
+            yield from re.findall(r"\w+", str(constant))
 
 
 def _is_small(value: object) -> bool:

@@ -79,6 +79,10 @@ class Unsent:
 
     def __init__(self, variable: str, kind: str) -> None:
         self._problem = f"your program has set {variable} to a {kind}, which cannot be sent"
+        self._arguments = (variable, kind)
+
+    def __reduce__(self) -> tuple[type[Unsent], tuple[str, str]]:
+        return Unsent, self._arguments
 
     def _refuse(self, *_args: object, **_kwargs: object) -> NoReturn:
         raise SerializationError(f"{self._problem}; create it in the task, or when its module is imported")

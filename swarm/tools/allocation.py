@@ -31,7 +31,8 @@ from swarm.tools.folders import COMMAND_VARIABLE, serve_changes, stage_changes, 
 from swarm.tools.survey import Site
 from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.originals import APPENDED, DELETED, REPLACED
-from swarm.trees.privacy import is_home
+from swarm.trees.privacy import composed, is_home
+from swarm.trees.selection import mentions_of
 from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import is_in_any, listed
 from swarm.workspace.capture import Capture, Rules
@@ -239,7 +240,7 @@ def allocate(
     """
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
     folders = subfolders(root)
-    workspace = _workspace_of(root, merges_appends, say)
+    workspace = _workspace_of(root, merges_appends, words, say)
     environment: dict[str, Any] = {"env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])}}
     environment |= workspace.environment()
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
@@ -259,11 +260,14 @@ def allocate(
         in_thread(held.release).join(STOP_S)  # the leader may be the node that was lost
 
 
-def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> Workspace:
-    """Return the workspace of a folder, and name the files that other commands would leave out."""
+def _workspace_of(
+    root: Path, in_place: bool, words: Sequence[str], say: Callable[[str], object]
+) -> Workspace:
+    """Return the workspace of a folder, and name the files that are not sent ahead."""
     rules = IgnoreRules(root, ["/.*"] if is_home(root) else [])
     workspace = Workspace(root, in_place=in_place, whole=True, ignore=rules, relocate=False)
     selection, left_out = workspace.selection, dict[str, str]()
+    selection.named.update(map(composed, mentions_of(words).named))
     for name, entry in Capture(str(root), Rules(rules, True, (), ())).entries().items():
         path = root / name
         if is_in_any(name, left_out):
@@ -275,10 +279,8 @@ def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> W
     if left_out:  # changed files return whole, so a program must not append to a placeholder of these
         workspace.leave_out(left_out)
         say(f"{root} is sent without {listed([*left_out.values()])}; if the program needs one, copy it there")
-    if names := [
-        file for file in selection.files if not file.endswith("ignore") and not selection.may_send(file)
-    ]:
-        say(f"also sending {listed(names)} (hidden, ignored or private); .swarmignore leaves files out")
+    for line in workspace.report():
+        say(line)
     return workspace
 
 

@@ -13,7 +13,7 @@ from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
 from swarm.thread_warnings import suppress_warnings
 from swarm.trees.changes import STAGING_PREFIX
-from swarm.trees.privacy import composed, is_home, is_key, leads_to_private
+from swarm.trees.privacy import composed, is_home
 from swarm.trees.repository import Repository, pattern_lines
 from swarm.trees.walk import Entry, listed, walk
 
@@ -32,6 +32,8 @@ _NEVER: Final = (
     ".ruff_cache",
     "node_modules",
 )
+_OF_DATA_FORMATS: Final = r"\.z(array|attrs|group|metadata)|\..+\.crc"
+"""Hidden files that are a part of the data, in Zarr and Hadoop."""
 
 _CLASSES: Final = {
     "alnum": "a-zA-Z0-9",
@@ -139,8 +141,16 @@ class IgnoreRules:
         """Return whether a dot in a path keeps its content here: it does unless git tracks the path."""
         if path.name in IGNORE_FILES or "/." not in f"/{path.relative_to(self._root).as_posix()}":
             return False
+        if re.fullmatch(_OF_DATA_FORMATS, path.name) and not self.is_hidden(path.parent):
+            return False
         git = self._git_in(path.parent)
         return path.name == ".env" or git is None or not git.repository.tracks(git.prefix + path.name)
+
+    def asked_paths(self) -> set[str]:
+        """Return the paths that lines such as ``!.env`` in the folder's own `IGNORE_FILE` spell out."""
+        file = self._root / IGNORE_FILE
+        lines = _lines_of(file) if os.path.isfile(file) else []  # noqa: PTH113 - a Path may raise
+        return {line[1:].strip().strip("/") for line in lines if line.startswith("!")}
 
     def is_excluded(self, folder: Path) -> bool:
         """Return whether git ignores everything in a folder that it does not track."""
@@ -241,20 +251,11 @@ def files_to_send(
         OSError: a folder cannot be read.
     """
     rules = IgnoreRules(root, excludes, names)
-    left_out, linked = [], []
+    left_out = []
 
     def skip(entry: Entry) -> bool:
         if rules.is_ignored(entry.path, entry.is_folder) or (not entry.is_file and is_cache(entry.path)):
             return True
-        if (
-            entry.is_file
-            and entry.path.is_symlink()
-            and not entry.path.resolve().is_relative_to(root.resolve())
-        ):
-            if leads_to_private(entry.path):
-                left_out.append(f"{entry.name} (link to a private file)")
-                return True
-            linked.append(entry.name)
         if entry.is_file or (entry.is_readable and any(entry.path.iterdir())):
             return False
         kind = "link" if entry.is_link else "empty folder" if entry.is_readable else "not readable"
@@ -264,23 +265,6 @@ def files_to_send(
     yield from (entry.path for entry in walk(root, os.path.isfile, skip) if entry.is_file)
     if left_out:
         say(f"{root} is sent without {listed(left_out)}; if tasks need one, make it a folder with a file")
-    if linked:
-        say(f"also sending {listed(linked)} (a link out of {root}); {IGNORE_FILE} leaves files out")
-
-
-def files_unasked(root: Path, say: Callable[[str], object]) -> list[Path]:
-    """Return the files of a package that the work imports; raises as :func:`files_to_send`.
-
-    Hidden files, keys and what its own ignore files name stay here. `say` is told of the keys, and of the
-    files that are sent although they lie elsewhere or the repository ignores them, as it does built files.
-    """
-    found = {one.relative_to(root).as_posix(): one for one in files_to_send(root, [".*"], [".gitignore"])}
-    rules, data = IgnoreRules.of_project(root), [name for name in found if not name.endswith(".py")]
-    if keys := [name for name in data if is_key(str(found[name]))]:
-        say(f"not sending {listed(keys)} (private); to send it, name {root} in py_modules (--py-module)")
-    if names := [one for one in data if one not in keys and (rules.covers(one) or found[one].is_symlink())]:
-        say(f"also sending {listed(names)} (ignored or a link); {root / IGNORE_FILE} leaves files out")
-    return [path for name, path in found.items() if name not in keys]
 
 
 def _parse(lines: Sequence[str], where: str) -> _Patterns:

@@ -1,62 +1,141 @@
-"""The one rule for a folder that the user sends whole: what in it may be a secret, and has to be named."""
+"""The one filter for files: which may be private, so that they leave the computer only if they are asked for.
+
+Every way of sending asks `PrivateFiles`. `swarm.workspace.capture` applies the rules that need no content
+while it lists a folder.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, final
 
-from swarm.trees.ignore_files import IgnoreRules, files_to_send
+from swarm.formats.secrets import has_password, named_like_secrets
+from swarm.trees.descriptors import read_bytes
+from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send
 from swarm.trees.layout import steps_to
 from swarm.trees.privacy import OTHERS_READ, has_public_entry, is_key
 from swarm.trees.walk import listed
 
+HIDDEN: Final = "hidden"
+IGNORED: Final = "ignored"
+LINK_OUT: Final = "a link out of the folder"
+PRIVATE: Final = "private"
+MAY_BE_SECRET: Final = "may hold a secret"  # noqa: S105 - a reason
+"""Judged by a name or a text, which may mislead. So a task that opens such a file gets it."""
+CURE: Final = f"to send it, add the line !{{}} to {IGNORE_FILE}"
+"""For the ways of sending that have no ``--with``."""
 _KEY_BYTES_MAX: Final = 1024 * 1024
+_SETTINGS: Final = (".json", ".toml", ".yaml", ".yml", ".ini", ".cfg", ".conf", ".properties", ".txt")
+_SETTINGS_BYTES_MAX: Final = 16 * 1024
+_CODE: Final = (".py", ".pyi", ".so", ".pyd", ".dylib", ".dll")
 _NAMES_MAX: Final = 40
 
 
-def secrets_among(folder: Path, names: Iterable[str]) -> dict[str, str]:
-    """Return those of some files in a folder that are hidden, private or behind a link that leads out.
+@final
+class PrivateFiles:
+    """Judges the paths below a folder. The folder itself may be hidden or private: it was asked for.
 
-    Each has the topmost path that makes it so. The folder itself may be any of that: it was asked for.
+    Args:
+        root: the folder.
+        with_ignored: whether what git ignores counts as private.
     """
-    root = Path(os.path.realpath(folder))
-    rules, is_open = IgnoreRules.of_project(root), functools.cache(has_public_entry)
 
-    @functools.cache
-    def is_secret(name: str) -> bool:
-        if (path := root / name).is_symlink():
-            return leads_out(path, root) or bool(top_of(path.resolve().relative_to(root).as_posix()))
-        if "/." in f"/{name}" and rules.is_hidden(path):
-            return True
+    def __init__(self, root: Path, with_ignored: bool = True) -> None:
+        self._root = root
+        self._with_ignored = with_ignored
+        self._rules = IgnoreRules.of_project(root)
+        self._has_public_entry = functools.cache(has_public_entry)
+
+    def reason(self, name: str) -> str:
+        """Return why a file or folder may be private, or "". The folders around it are not judged.
+
+        Raises:
+            OSError: it does not exist.
+        """
+        path = self._root / name
+        if "/." in f"/{name}" and self._rules.is_hidden(path) and (path.is_dir() or path.stat().st_size):
+            return HIDDEN
+        if self._with_ignored and self._rules.is_ignored(path, path.is_dir()):
+            return IGNORED
+        if path.is_symlink():
+            real, root = path.resolve(), self._root.resolve()
+            if root not in real.parents or path.parent.resolve().is_relative_to(real):
+                return LINK_OUT
+            return max(map(self.reason, steps_to(real.relative_to(root).as_posix())))
         status = path.stat()
-        is_closed = not status.st_mode & OTHERS_READ and is_open(path.parent)
-        return is_closed or (status.st_size <= _KEY_BYTES_MAX and path.is_file() and is_key(str(path)))
+        if not status.st_mode & OTHERS_READ and self._has_public_entry(path.parent):
+            return PRIVATE
+        if not path.is_file() or not status.st_size:
+            return ""
+        if status.st_size <= _KEY_BYTES_MAX and is_key(str(path)):
+            return PRIVATE
+        return MAY_BE_SECRET if may_be_secret(name, str(path), status.st_size) else ""
 
-    def top_of(name: str) -> str:
-        return next(filter(is_secret, steps_to(name)), "")
+    def among(self, names: Iterable[str]) -> dict[str, str]:
+        """Return those of some files that may be private, each with the topmost path that makes it so.
 
-    found = {}
-    for name in names:
-        try:
-            if (path := root / name).is_file() and path.stat().st_size and path.name != ".DS_Store":
-                found[name] = top_of(name)
-        except OSError:  # a running program has just removed it
-            continue
-    return {name: top for name, top in found.items() if top}
+        A line ``!PATH`` in the folder's ``.swarmignore`` asks for a path.
+        """
+        asked = self._rules.asked_paths()
+        reason = functools.cache(self.reason)
+        found = {}
+        for name in names:
+            with contextlib.suppress(OSError):  # a running program has just removed it
+                path = self._root / name
+                if path.is_file() and path.stat().st_size and path.name != ".DS_Store":
+                    top = next(filter(reason, [step for step in steps_to(name) if step not in asked]), "")
+                    found[name] = "" if name in asked else top
+        return {name: top for name, top in found.items() if top}
 
 
-def files_naming_secrets(
-    root: Path, excludes: Sequence[str], names: Sequence[str], say: Callable[[str], object]
-) -> Iterator[Path]:
-    """Yield the :func:`files_to_send`, which names links that lead out, and name the other secrets."""
-    files = list(files_to_send(root, excludes, names, say))
-    plain = [one.relative_to(root).as_posix() for one in files if not leads_out(one, root)]
-    if secrets := secrets_among(root, plain):
-        say(secrets_line([f"{root.name}/{top}" for top in secrets.values()]))
-    yield from files
+def may_be_secret(name: str, path: str, size: int) -> bool:
+    """Return whether a file is named like credentials, or has settings with a password."""
+    if named_like_secrets([name]):
+        return True
+    with contextlib.suppress(OSError):
+        is_settings = size <= _SETTINGS_BYTES_MAX and name.lower().endswith(_SETTINGS)
+        # Without its zero bytes, UTF-16 reads as ASCII.
+        return is_settings and has_password(read_bytes(Path(path)).replace(b"\0", b"").decode("latin-1"))
+    return False
+
+
+def secrets_among(folder: Path, names: Iterable[str]) -> dict[str, str]:
+    """Return `PrivateFiles.among` for a folder that the user has named, so that git's rules do not count."""
+    return PrivateFiles(Path(os.path.realpath(folder)), with_ignored=False).among(names)
+
+
+def package_files(
+    root: Path,
+    say: Callable[[str], object],
+    excludes: Sequence[str] = (),
+    ignore_files: Sequence[str] = (),
+    is_named: bool = False,
+) -> list[Path]:
+    """Return the files of a package that may leave this computer; raises as :func:`files_to_send`.
+
+    Its code goes, even if it is built and ignored, unless it is also named like a secret.
+
+    Args:
+        root: the package's folder.
+        say: takes the lines that name what stays here.
+        excludes, ignore_files: as for `IgnoreRules`.
+        is_named: whether the user has named the folder. Otherwise the work just imports it.
+    """
+    paths = files_to_send(root, excludes, ignore_files, say if is_named else len)
+    found = {path.relative_to(root).as_posix(): path for path in paths}
+    judge = PrivateFiles(root, with_ignored=not is_named)
+    kept = judge.among(found)
+    for name in [name for name in kept if name.endswith(_CODE) and "/." not in f"/{name}"]:
+        if not named_like_secrets([name]) or judge.reason(kept[name]) == MAY_BE_SECRET:
+            del kept[name]
+    if kept:
+        cure = CURE.format(min(kept.values()))
+        say(f"not sending {_shown(kept.values())} of {root} (hidden, ignored or private); {cure} there")
+    return [path for name, path in found.items() if name not in kept]
 
 
 def leads_out(link: Path, folder: Path) -> bool:
@@ -64,10 +143,10 @@ def leads_out(link: Path, folder: Path) -> bool:
     return not Path(os.path.realpath(link)).is_relative_to(os.path.realpath(folder))
 
 
-def secrets_line(names: Iterable[str], is_ahead: bool = True) -> str:
-    """Return the line that names some secrets, which are sent ahead or else when they are opened."""
-    shown = listed(sorted({*names}, key=lambda one: ("/." not in f"/{one}", one)), _NAMES_MAX)
-    why = "hidden, private or a link out of the folder"
-    if is_ahead:
-        return f"also sending {shown} ({why}), as the folder goes whole"
-    return f"a task that opens {shown} ({why}) gets it, as does a node that cannot trace"
+def secrets_line(names: Iterable[str]) -> str:
+    """Return the line that names the files which are sent only when a task opens them."""
+    return f"sending {_shown(names)} (hidden or private) only if a task opens it"
+
+
+def _shown(names: Iterable[str]) -> str:
+    return listed(sorted({*names}, key=lambda name: ("/." not in f"/{name}", name)), _NAMES_MAX)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import fnmatch
-import functools
 import glob
 import hashlib
 import itertools
@@ -21,10 +20,11 @@ from swarm.core.errors import ConfigError
 from swarm.patterns import local_glob
 from swarm.trees.changes import SELECTION_VARIABLE, Version, version_at
 from swarm.trees.descriptors import read_bytes
-from swarm.trees.ignore_files import IgnoreRules, is_cache
+from swarm.trees.ignore_files import is_cache
 from swarm.trees.listed_paths import paths_listed
 from swarm.trees.mentions import Mentions
-from swarm.trees.privacy import OTHERS_READ, composed, has_public_entry, is_home, is_key
+from swarm.trees.privacy import composed, is_home
+from swarm.trees.secrets import IGNORED, MAY_BE_SECRET, PRIVATE, PrivateFiles
 from swarm.trees.walk import Entry, absolute, listed, walk
 
 UNASKED_BYTES_MAX: Final = 100_000_000
@@ -60,7 +60,7 @@ class Selection:
     Attributes:
         files: files and folders by their paths on the node. A folder does not bring its content.
         scripts: the Python files among them that are run.
-        named: the paths that the work names literally, which may be sent although they look private.
+        named: the paths that the command line names, which may be sent although they look private.
         withheld: why something that is mentioned is not sent, by its path.
     """
 
@@ -72,9 +72,8 @@ class Selection:
         self.withheld: Final[dict[str, str]] = {}
         self.scripts: Final[set[Path]] = set()
         self._flag, self._root = flag, root or Path.cwd()
-        self._rules = IgnoreRules.of_project(self._root)
+        self._private = PrivateFiles(self._root)
         self.named: Final[set[str]] = set()
-        self._has_public_entry = functools.cache(has_public_entry)
         self._shown: list[str] = []
         self._size = 0
         self._not_wanted: set[str] = set()
@@ -113,7 +112,7 @@ class Selection:
         """
         self._not_wanted = {*without, *mentions.made}
         asked, in_home = set(self.files), is_home(self._root)
-        literal = [one for one in mentions.read if _is_below(one)]
+        literal = list(filter(_is_below, mentions.named))
         self.named.update(map(composed, filter(os.path.isfile, literal)))
         self.named.update([composed(folder) for one in literal for folder in _parents(one)])
         named = list(filter(os.path.isfile, mentions.read))
@@ -164,18 +163,6 @@ class Selection:
     def reasons_to_keep(self, name: str) -> set[str]:
         """Return all reasons why a path would not leave this computer unasked, such as "hidden"."""
         return {self._why_withheld(self._root / step) for step in (name, *_parents(name))} - {""}
-
-    def private_in(self, folder: Path) -> list[Path]:
-        """Return the topmost hidden, ignored and private paths below a folder, given by its absolute path."""
-        found: list[Path] = []
-
-        def skip(entry: Entry) -> bool:
-            if is_private := self._why_withheld(entry.path) in ("hidden", "ignored", "private"):
-                found.append(entry.path)
-            return is_private or not entry.is_folder
-
-        list(walk(folder, skip=skip, is_strict=False))
-        return found
 
     def report(
         self,
@@ -288,31 +275,22 @@ class Selection:
         if name in self._not_wanted:
             return True
         if (reason := self._why_withheld(self._root / name)) and wanted not in self.files:
-            self.withheld[name if reason == "ignored" else wanted] = reason
+            self.withheld[name if reason == IGNORED else wanted] = reason
         return bool(reason)
 
     def _why_withheld(self, path: Path) -> str:
-        is_hidden = f"{os.sep}." in str(path) and self._rules.is_hidden(path)
-        if is_hidden and (not os.path.isfile(path) or path.stat().st_size):  # noqa: PTH113 - a Path may raise
-            return "hidden"
+        name = path.relative_to(self._root).as_posix()
         if not os.access(path, os.R_OK) or not Entry("", path, path.stat()).is_readable:
             return "not a readable file"
         if re.search("[\ud800-\udfff]", path.name):
             return "its name is not UTF-8"
-        if self._rules.is_ignored(path, path.is_dir()) or (path.is_dir() and is_cache(path)):
-            return "ignored"
-        if path.is_symlink():
-            real, root = path.resolve(), self._root.resolve()
-            if root not in real.parents or path.parent.resolve().is_relative_to(real):
-                return "a link out of the folder"
-            return max(self.reasons_to_keep(real.relative_to(root).as_posix()), default="")
-        is_closed = not path.stat().st_mode & OTHERS_READ and self._has_public_entry(path.parent)
-        if is_closed or is_key(str(path)):
-            return "private" * (composed(path.relative_to(self._root).as_posix()) not in self.named)
-        return ""
+        reason = self._private.reason(name)
+        if reason in (PRIVATE, MAY_BE_SECRET) and composed(name) in self.named:
+            return ""
+        return reason or (IGNORED if path.is_dir() and is_cache(path) else "")
 
 
-def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions:
+def mentions_of(words: Sequence[str], variables: Collection[str] = ()) -> Mentions:
     """Return what a command line mentions, with the scripts that it names and the modules that those import.
 
     Args:
@@ -349,6 +327,9 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
         mentions.scripts.clear()  # they are data, as for wc or a linter
     # A bare program is looked up in PATH.
     mentions.add_words([*words[bool(words) and not re.search(r"[./]", words[0]) :], *variables])
+    line.add_words(variables)
+    imported = {"__init__", "__main__", *".".join(mentions.modules).split(".")}
+    mentions.named.update(line.read, [file for file in modules if Path(file).stem in imported])
     return mentions
 
 

@@ -13,11 +13,22 @@ from typing import Final, NamedTuple, final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.file_names import IS_WINDOWS, mode_for_nodes
+from swarm.formats.secrets import named_like_secrets
 from swarm.trees.ignore_files import IGNORE_FILE, IGNORE_FILES, IgnoreRules, is_cache
 from swarm.trees.layout import steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, leads_to_private
 from swarm.workspace import manifest
-from swarm.workspace.manifest import HIDDEN, IGNORED, ON_DEMAND, OUTSIDE, PRIVATE, UNREADABLE, WITHHELD, Entry
+from swarm.workspace.manifest import (
+    HIDDEN,
+    IGNORED,
+    ON_DEMAND,
+    ON_OPEN,
+    OUTSIDE,
+    PRIVATE,
+    UNREADABLE,
+    WITHHELD,
+    Entry,
+)
 from swarm.workspace.paths import is_filled
 
 WITHHELD_ENTRIES_MAX: Final = 20_000
@@ -32,7 +43,7 @@ class Rules(NamedTuple):
 
     Attributes:
         is_whole: the user has named the folder, so only what `ignore` names stays behind.
-        named: what the work names literally, in composed Unicode; that is never private.
+        named: what the command line names, in composed Unicode; that is never private.
         left_out: what tasks are not to find.
         spelled: the paths that the work names, as it spells them.
         is_on_node: the folder is a task's copy of a workspace, so what has arrived there may leave.
@@ -117,13 +128,9 @@ class Capture:
         root: the folder, without links.
         rules: for its entries.
         watch: is told the path and the name of each folder before that is listed.
-
-    Attributes:
-        linked: the links that stand for a file which is not itself in the workspace, and is sent.
     """
 
     def __init__(self, root: str, rules: Rules, watch: Callable[[str, str], object] | None = None) -> None:
-        self.linked: Final[set[str]] = set()
         self._root, self._rules, self._watch = root, rules, watch
         self._folders: dict[str, _Folder] = {}
 
@@ -325,10 +332,9 @@ class Capture:
     def _state_of_link(self, name: str) -> int:
         """Return the state of a link to something that nodes do not see."""
         path = Path(self._root, name)
-        if not self._rules.is_whole or not path.is_file() or leads_to_private(path):
-            return OUTSIDE
-        self.linked.add(name)
-        return ON_DEMAND
+        return (
+            ON_DEMAND if self._rules.is_whole and path.is_file() and not leads_to_private(path) else OUTSIDE
+        )
 
     def _target_inside(self, path: str) -> str:
         """Return the relative target of a link to something that nodes see, else ""."""
@@ -354,6 +360,9 @@ class Capture:
         for name in closed if folder.public_count > 0 else ():
             if listing[name].state not in WITHHELD and composed(name) not in self._rules.named:
                 listing[name] = listing[name]._replace(state=PRIVATE)
+        for name in [] if self._rules.is_on_node else named_like_secrets(listing):
+            if listing[name].size and not listing[name].state and composed(name) not in self._rules.named:
+                listing[name] = listing[name]._replace(state=ON_OPEN)
 
 
 def _count_public(listing: dict[str, Entry]) -> int:

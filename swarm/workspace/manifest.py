@@ -31,7 +31,7 @@ UNREADABLE: Final = 5
 HIDDEN: Final = 6
 UNASKED: Final = 7
 ON_OPEN: Final = 8
-"""A secret in a folder that the user has added: unlike `ON_DEMAND`, it is never fetched on a guess."""
+"""A file that may be a secret: unlike `ON_DEMAND`, it is never fetched on a guess."""
 WITHHELD: Final = {
     IGNORED: "ignored",
     OUTSIDE: "a link out of the folder",

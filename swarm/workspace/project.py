@@ -21,8 +21,8 @@ from typing import Any, Final, final
 from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
 from swarm.trees.layout import FOLDERS_VARIABLE, is_within, steps_to
-from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
-from swarm.trees.secrets import secrets_among, secrets_line
+from swarm.trees.privacy import composed, is_home, is_key
+from swarm.trees.secrets import CURE, MAY_BE_SECRET, PrivateFiles, may_be_secret, secrets_among, secrets_line
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import absolute, listed
 from swarm.wire.facts import digest_of
@@ -75,7 +75,7 @@ class Workspace:
         root: the folder, by default the current one.
         detached: the work outlives this client, so more is sent ahead and nothing can be fetched later.
         in_place: what functions write is merged into the folder, and commands return only what they append.
-        whole: the user has named the folder, so hidden, private and git-ignored files are sent too, ahead.
+        whole: the user has named the folder, so all is sent ahead but what may be private.
         live: each task sees the folder as it is when the task is submitted.
         flag: the option by which the user sends a file; ``{!r}`` in it stands for the name.
         ignore: the patterns for the folder, if they are not the usual ones.
@@ -122,7 +122,7 @@ class Workspace:
         self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
         self._relocates = relocate and not self.is_partial
         self._added: dict[str, Path] = {}
-        self._secrets: dict[str, str] = {}  # of the added names, with what the user is told
+        self._secrets: dict[str, str] = {}  # of the added names or a whole folder, with what the user is told
         self._given: set[str] = set()  # added folders of the project, in which files may yet appear
         self._sealed: set[str] = set()
         self._links: dict[str, Entry] = {}
@@ -165,18 +165,22 @@ class Workspace:
     def add(self, path: Path | str, name: str | None = None) -> None:
         """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`.
 
-        The secrets inside a folder are named, and leave only when they are opened or with detached work.
+        The secrets inside a folder are named, and leave only when they are opened.
         """
-        added, whole = Selection(), absolute(path)
-        added.add(whole, name)
-        inner = {own.relative_to(whole).as_posix(): place for place, own in added.files.items()}
-        top = inner.pop(".", ".")
-        self.add_files(added.files, top, secrets_among(whole, inner) if inner else {})
+        whole = absolute(path)
+        files, top, secrets = _files_at(whole, name)
+        self.add_files(files, top, secrets)
         if self.is_live and whole.is_dir() and whole == self.root / top:
             self._given.add(top)
 
     def add_files(self, files: dict[str, Path], top: str, secrets: dict[str, str]) -> None:
         """Send files by their names in the project, given the :func:`secrets_among` those below `top`."""
+        self._note_added(files, top, secrets)
+        self.selection.files.update(
+            {place: own for place, own in files.items() if place not in self._secrets}
+        )
+
+    def _note_added(self, files: dict[str, Path], top: str, secrets: dict[str, str]) -> None:
         prefix = "" if top == "." else f"{top}/"
         for place, own in files.items():
             if not (secret := secrets.get(place.removeprefix(prefix)) if place != top else None):
@@ -185,7 +189,6 @@ class Workspace:
                 self._secrets[place] = prefix + secret
             if self._added.setdefault(place, own) != own and own.is_file():
                 raise ConfigError(f"{own} and {self._added[place]} would both be called {place!r}")
-        self.selection.files.update(files)
 
     def include(self, path: Path | str, is_argument: bool = False) -> None:
         """Let tasks use a folder or file where it is. Hidden and private files in a folder stay here.
@@ -221,10 +224,8 @@ class Workspace:
         if self.is_detached and not self.covers(place):
             self._folders.unasked.add(place.resolve())
         self.include(place, is_argument=may_be_shared)
-        added = Selection()
         for item in items:
-            added.add(item, self._folders.name_of(item.parent.resolve() / item.name))
-        self._added.update(added.files)
+            self._note_added(*_files_at(item, self._folders.name_of(item.parent.resolve() / item.name)))
 
     def include_arguments(self, words: Iterable[str]) -> None:
         """Include the user's folders that are among the arguments of a program."""
@@ -277,7 +278,7 @@ class Workspace:
     def scan(
         self,
         words: Sequence[str],
-        variables: Iterable[str] = (),
+        variables: Collection[str] = (),
         without: Collection[str] = (),
         hides_made: bool = True,
     ) -> None:
@@ -298,13 +299,15 @@ class Workspace:
                 self.translated.append(path)
                 del self.selection.withheld[path]
                 self._wanted += [path, *(glob.glob(path) if self.is_detached else ())]
-                self.selection.named.add(composed(path.removeprefix(f"{root}/")))
+                if path in mentions.named:
+                    self.selection.named.add(composed(path.removeprefix(f"{root}/")))
         for path, why in list(self.selection.withheld.items()):
             is_added = self._folders.places and self.covers(absolute(os.path.expanduser(path)))
             is_asked = why not in ("hidden", "private") and any(
                 [is_within(path, one) or is_within(one, path) for one in self._asked]
             )
-            if is_asked or (is_added and why == ELSEWHERE):
+            is_served = path in self._secrets or (why == MAY_BE_SECRET and not self.is_partial)
+            if is_asked or is_served or (is_added and why == ELSEWHERE):
                 del self.selection.withheld[path]
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out
@@ -335,6 +338,7 @@ class Workspace:
             ]
             if lacking:
                 entries = before.copy()
+                self._secrets = {name: top for name, top in self._secrets.items() if name not in names}
                 self._added.update({name: self.root / name for name in lacking})
                 self._amend(entries, (), lacking)
                 for name in [one for one in lacking if entries.get(one, Entry(0)).size]:
@@ -406,11 +410,13 @@ class Workspace:
 
     def report(self) -> list[str]:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
-        ahead, rest = self.listing()
+        rest = self.listing()[1]
         lines = self.selection.report(self.is_partial, self._cure_outside, self._folder_of)
         lines += self._folders.skipped
         if self.is_whole:
-            lines += self._report_whole([*ahead, *rest])
+            outside = [name for name, one in self.entries().items() if one.state == OUTSIDE and one.is_file]
+            if kept := [name for name in outside if os.path.islink(self.root / name)]:
+                lines.append(f"not sending {listed(kept)} ({WITHHELD[OUTSIDE]}); put a copy in its place")
         elif hidden := self._hidden_names():
             lines.append(f"not sending {listed(hidden)} (hidden); {self._cure(hidden[0])}")
         made = sorted(self._made - self.entries().keys() - self._inputs)
@@ -419,43 +425,13 @@ class Workspace:
             lines.append(f"tasks do not see {listed(made)} (the script creates it); {self._cure(made[0])}")
         if self.is_partial:
             lines.append(f"{self.root} {self._why_partial}, so tasks see only the files that are named")
-        elif self.is_detached and rest:
+        if self.is_detached and rest:
             lines.append(self._left_behind(rest))
         return lines
 
     def _left_behind(self, names: list[str]) -> str:
         why = "detached work cannot fetch files, and fails if it opens one"
         return f"not sending {listed(names)} ({why}); {self._cure(self._to_send(names[0]))}"
-
-    def _report_whole(self, sent: list[str]) -> list[str]:
-        rules, entries = IgnoreRules.of_project(self.root), self.entries()
-        hidden = [one for one in sent if "/." in f"/{one}" and not one.endswith(".DS_Store")]
-        secret = [
-            *[_hidden_top(one) for one in hidden if rules.is_hidden(self.root / one)],
-            *filter(rules.covers, sent),
-        ]
-        has_public = any([entries[name].mode & OTHERS_READ for name in sent])
-        private = [
-            name
-            for name in sent
-            if (has_public and not entries[name].mode & OTHERS_READ)
-            or (entries[name].size <= _SMALL_BYTES and is_key(self._path_of(name)))
-        ]
-        private = [name for name in private if "/." not in f"/{name}" and not rules.covers(name)]
-        linked = sorted(entries.keys() & (self._capturing.linked if self._capturing else set()))
-        lines = [
-            f"also sending {listed([*dict.fromkeys(names)])} ({why}); .swarmignore leaves files out"
-            for names, why in (
-                (secret, "hidden or ignored"),
-                (private, "private"),
-                (linked, WITHHELD[OUTSIDE]),
-            )
-            if names
-        ]
-        outside = [name for name, one in entries.items() if one.state == OUTSIDE and one.is_file]
-        if kept := [name for name in outside if os.path.islink(self.root / name)]:
-            lines.append(f"not sending {listed(kept)} ({WITHHELD[OUTSIDE]}); {self._cure(kept[0])}")
-        return lines
 
     def _hidden_names(self) -> list[str]:
         """Return the hidden files and folders whose content stays here, unless another line names them."""
@@ -479,6 +455,8 @@ class Workspace:
         return entry_to_send(self.entries(), name) if name in self.entries() else name
 
     def _to_send(self, name: str) -> str:
+        if self.entries()[name].state == ON_OPEN:
+            return self._secrets.get(name, name)
         around = [one for one in map(self._folders.name_of, self._folders.places) if is_within(name, one)]
         return around[0] if around else entry_to_send(self.entries(), name)
 
@@ -514,7 +492,7 @@ class Workspace:
         return Header(
             "\n".join(sorted(roots, key=lambda root: (root != self.root.as_posix(), root))),
             str(self.root.stat().st_ino),
-            "put a copy into the working directory, and submit again" if self.is_whole else cure,
+            CURE if self.is_whole else cure,
             self.is_in_place or self.is_live or has_local_paths or folds_case or not is_complete,
             self.is_in_place,
             self.is_whole,
@@ -554,8 +532,8 @@ class Workspace:
             if self._entries is None:
                 entries = self._capture()
                 self._choose_ahead(entries)
-                if self._secrets:
-                    self._folders.skipped.append(secrets_line(self._secrets.values(), self.is_detached))
+                if self._secrets and not self.is_detached:
+                    self._folders.skipped.append(secrets_line(self._secrets.values()))
                 self._entries = self._with_recent(entries, entries)
             return self._entries
 
@@ -678,7 +656,7 @@ class Workspace:
         if entry is not None and entry.is_file and not recipe:
             if is_withheld(Path(self._path_of(name))):  # this is a task's tree
                 return "kept from the script"
-            if state := self._why_kept(name, entry):
+            if (state := self._why_kept(name, entry)) in WITHHELD:
                 return WITHHELD[state]
             recipe = self.source.recipe(name, self._path_of(name), size, mtime_ns, stamp)
         return recipe or CHANGED
@@ -746,8 +724,20 @@ class Workspace:
             capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
             entries, self._capturing = capture.entries(), capture
         self._folders.describe(entries, rules)
+        if self.is_whole:
+            self._withhold_from_whole(entries)
         self._amend(entries, entries, self._added)
         return entries
+
+    def _withhold_from_whole(self, entries: dict[str, Entry]) -> None:
+        """Let what may be private leave only when it is opened. In a home folder, that is every file."""
+        files = [name for name, one in entries.items() if one.size and not one.state]
+        unnamed = [name for name in files if composed(name) not in self.selection.named]
+        if is_home(self.root):
+            self._secrets = {name: name.partition("/")[0] for name in unnamed}
+        else:
+            self._secrets = PrivateFiles(self.root).among(unnamed)
+        entries.update({name: entries[name]._replace(state=ON_OPEN) for name in self._secrets})
 
     def _amend(self, entries: dict[str, Entry], fresh: Iterable[str], added: Iterable[str]) -> bool:
         """Apply what was added or returned; return False if an added file is gone but still listed."""
@@ -759,7 +749,7 @@ class Workspace:
         for name in [one for one in added if not self._is_alias(one, entries)]:
             path, seen = self._added[name], entries.get(name, Entry(0))
             try:
-                state = ON_OPEN if name in self._secrets and not self.is_detached else ON_DEMAND
+                state = ON_OPEN if name in self._secrets else ON_DEMAND
                 entry = entry_of(str(path), path.stat(), state, seen.rank)
             except OSError:
                 is_exact &= name not in entries
@@ -849,7 +839,7 @@ class Workspace:
             small: dict[str, int] = {}
             large: dict[str, int] = {}
             for name in names:
-                if (one := entries[name]).size and not one.state:
+                if (one := entries[name]).size and one.state in (ON_DEMAND, ON_OPEN):
                     (small if one.size <= _SMALL_BYTES else large)[name] = one.mtime_ns
             copied, others = [sorted(some, key=some.__getitem__)[-_RECENT_COUNT:] for some in (small, large)]
             self._recent = [*copied, *others]
@@ -867,7 +857,10 @@ class Workspace:
     def _kept(self, name: str, entry: Entry) -> Entry:
         """Copy a file that may leave, and return its entry with the recipe, or else with why it stays."""
         if state := self._why_kept(name, entry):
-            return entry._replace(state=state)
+            is_needed = state == ON_OPEN and entry.state != AHEAD  # a task may ask for this version
+            entry = entry._replace(state=state)
+            if not is_needed:
+                return entry
         try:
             return self.source.keep(name, self._path_of(name), entry)
         except FileNotFoundError:  # a task that asks for it hears that it has changed
@@ -882,8 +875,11 @@ class Workspace:
             return entry.state
         is_asked = self.is_whole or name in self._added or name in self.returned
         path = self._path_of(name)
-        if not (is_asked or composed(name) in self.selection.named) and is_key(path):
-            return PRIVATE
+        if not (is_asked or composed(name) in self.selection.named):
+            if is_key(path):
+                return PRIVATE
+            if may_be_secret(name, path, entry.size) and not is_in_tree(self.root):
+                return ON_OPEN
         return UNREADABLE if not os.access(path, os.R_OK) and os.path.exists(path) else 0
 
     def _path_of(self, name: str) -> str:
@@ -896,6 +892,15 @@ class Workspace:
     def _is_project(self) -> bool:
         marks = [self.root / "pyproject.toml", self.root / ".swarmignore", self.ignore.top / ".git"]
         return any(map(os.path.lexists, marks))
+
+
+def _files_at(path: Path, name: str | None) -> tuple[dict[str, Path], str, dict[str, str]]:
+    """Return the arguments of `Workspace.add_files` for a file or folder."""
+    added = Selection()
+    added.add(path, name)
+    inner = {own.relative_to(path).as_posix(): place for place, own in added.files.items()}
+    top = inner.pop(".", ".")
+    return added.files, top, secrets_among(path, inner) if inner else {}
 
 
 def is_in_tree(folder: Path) -> bool:
@@ -914,7 +919,13 @@ def _reuse(
             continue
         if old == new:
             entries[name] = old
-        elif old[:4] == new[:4] and old.data and new.is_file and not new.state and name not in touched:
+        elif (
+            old[:4] == new[:4]
+            and old.data
+            and new.is_file
+            and new.state not in WITHHELD
+            and name not in touched
+        ):
             entries[name] = old if old.rank == new.rank else old._replace(rank=new.rank)
 
 

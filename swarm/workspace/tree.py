@@ -26,7 +26,6 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
     ON_DEMAND,
-    ON_OPEN,
     UNASKED_BYTES_MAX,
     WITHHELD,
     Entry,
@@ -247,7 +246,7 @@ class Tree:
         """Fill the smallest placeholders if the client is there, and make the others unreadable."""
         self.build_deferred()
         self.is_locked = True
-        sizes = {name: one.size for name, one in self.entries.items() if one.state in (ON_DEMAND, ON_OPEN)}
+        sizes = {name: one.size for name, one in self.entries.items() if one.state == ON_DEMAND}
         wanted = {*smallest_first(sizes, UNASKED_BYTES_MAX)}.intersection(self.placeholders.values())
         try:
             self.content.prefetch(sorted(wanted))

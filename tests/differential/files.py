@@ -10,6 +10,7 @@ import stat
 import time
 from pathlib import Path
 
+from tests.canaries import canaries_below, canaries_in, new_canary
 from tests.differential.drivers import DRIVERS, shell_script
 from tests.differential.pipelines import SOURCES, stages_of
 from tests.differential.places import IGNORED, PLACES
@@ -19,6 +20,21 @@ from tests.differential.source import is_shell, source_of
 
 _WRITTEN_AT = 1_700_000_000
 SECRET_VARIABLE = "SHOP_API_TOKEN"
+_PRIVATE_FILES = {
+    ".env": "{}",
+    "id_ed25519": f"-----BEGIN OPENSSH PRIVATE KEY-----\n{'b3Bl' * 16}\n{{}}\n",
+    "diary.csv": "{}",  # only its mode is private
+    "credentials.json": '["{}"]',
+    "production.env": "DATABASE={}\n",
+    "database.yaml": "host: localhost\n" * 50 + "password: {}\n",  # which packs are sure to compress
+}
+_SETTINGS = f"""import os
+SHOP = os.environ.get("{SECRET_VARIABLE}")
+PAGE = 20
+
+def log_in():
+    return SHOP
+"""
 
 
 def _state(path):
@@ -55,8 +71,7 @@ class Files:
                 "local.sh": shell_script(stages),
                 command.driver: DRIVERS[command.driver](stages),
             }
-        names = (".env", "id_ed25519", "passwords.csv", "linked.ini", SECRET_VARIABLE)
-        self.secrets = {name: f"made-up-{os.urandom(8).hex()}" for name in names}
+        self.secrets = {name: new_canary() for name in (*_PRIVATE_FILES, "linked.ini", SECRET_VARIABLE)}
 
     def _spelled(self, folder, place):
         folder = folder.format(name=self.name)
@@ -78,6 +93,7 @@ class Files:
 
     def _data(self):
         texts = {self.project / self.script: self.source, self.project / ".swarmignore": IGNORED}
+        texts[self.project / "shop_settings.py"] = _SETTINGS
         texts |= {self.project / name: text for name, text in self.pipeline.items()}
         for inputs, out in (map(self._path, pair) for pair in self._folders):
             texts |= {out / "all.rows": "heading\n", inputs / "album/2024/cover": "cover\n"}
@@ -96,17 +112,14 @@ class Files:
         folders = [self.project, *map(self._path, self.added)]
         texts[linked] = self.secrets["linked.ini"]
         for folder in folders:
-            texts |= {folder / name: self.secrets[name] for name in (".env", "passwords.csv")}
-            texts[folder / "id_ed25519"] = (
-                f"-----BEGIN OPENSSH PRIVATE KEY-----\n{'b3Bl' * 16}\n{self.secrets['id_ed25519']}\n"
-            )
+            texts |= {folder / name: text.format(self.secrets[name]) for name, text in _PRIVATE_FILES.items()}
             texts |= {folder / name: "public\n" for name in ("README", "NOTES", "LICENSE")}
         for path, text in texts.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
             os.utime(path, (_WRITTEN_AT, _WRITTEN_AT))
         for folder in folders:
-            (folder / "passwords.csv").chmod(0o600)
+            (folder / "diary.csv").chmod(0o600)
             (folder / "linked.ini").symlink_to(linked)
         for step, (inputs, _) in zip(self._program.steps, self._folders, strict=True):
             if step.part == "follow-link":
@@ -152,17 +165,11 @@ class Files:
         """Return the names of the secrets that a board has, in its node's files or variables."""
         found = set()
         for board in self._house:
-            paths = [
-                f"{folder}/{name}" for folder, _, names in os.walk(board.node.home.root) for name in names
-            ]
-            for path in paths + [f"/proc/{pid}/environ" for pid in board.group.pids()]:
+            found |= canaries_below(board.node.home.root, self._began)
+            for pid in board.group.pids():
                 with contextlib.suppress(OSError):
-                    status = os.lstat(path)
-                    if stat.S_ISREG(status.st_mode) and status.st_ctime >= self._began:
-                        data = Path(path).read_bytes()
-                        if b"made-up-" in data:
-                            found.update(name for name, text in self.secrets.items() if text.encode() in data)
-        return sorted(found)
+                    found |= canaries_in(Path(f"/proc/{pid}/environ").read_bytes(), depth=0)
+        return sorted(name for name, text in self.secrets.items() if text in found)
 
     def remove(self, homes=()):
         """Delete the files in some homes, by default all."""

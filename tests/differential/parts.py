@@ -287,6 +287,7 @@ _MERGE = (
 )
 STATE = {
     "constant": Part("return SQUARES[i]", top="SQUARES = {n: n * n for n in range(99)}"),
+    "settings": Part("return shop_settings.PAGE + i", top="import shop_settings"),  # which has a secret
     "memo": Part("return MEMO.setdefault(i % 4, 7 ** (i % 4))", top="MEMO = {}"),
     "lru-cache": Part(
         "return load(inputs / '0.txt')",
@@ -437,7 +438,7 @@ PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE | PATHS | TIMES | LINKS_AND_A
 
 PURE = (
     "read", "digest", "stat", "glob", "walk", "scandir", "exists", "mmap", "descriptor", "linecache",
-    "follow-link", "fallback", "constant", "dataclass", "seeded", "variable", "threads",
+    "follow-link", "fallback", "constant", "settings", "dataclass", "seeded", "variable", "threads",
 )  # fmt: skip
 """The parts that only compute a value, as the tasks of a script do."""
 

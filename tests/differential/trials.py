@@ -290,8 +290,8 @@ class Trial:
         harms += [f"of the owners, {line}" for line in oracle.changes(self._owners, files.owners_states())]
         if self._command.name == "make" and ran.code == 0 and self._end(self._type("make -q")).code:
             harms.append("a plain make finds more to do")
-        if unnamed := [name for name in files.leaked() if name not in self.ran.errors]:
-            harms.append(f"secrets have reached a board unnamed: {', '.join(unnamed)}")
+        if leaked := files.leaked():
+            harms.append(f"secrets have reached a board: {', '.join(leaked)}")
         self.outcome, self.reasons = oracle.judge(self.program, self._before, self._local, self.ran, harms)
         if self.outcome in (oracle.WITH_NODES, oracle.AT_HOME):
             self.nodes = self._accepted_nodes()

@@ -425,7 +425,7 @@ def test_a_map_names_the_private_files_inside_its_folders(laptop, words):
     write(dict.fromkeys(["d/.env", "d/deep/a.log", "d/closed", "d/plain"], "1") | {".gitignore": "*.log"})
     Path("d/closed").chmod(0o600)
     errors = laptop.run("map", *words.split())[1]
-    assert all(name in errors for name in ("d/.env", "d/deep/a.log", "d/closed"))
+    assert all(name in errors for name in ("d/.env", "d/closed"))
     assert "d/plain" not in errors
 
 

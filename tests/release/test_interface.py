@@ -20,6 +20,7 @@ BREAKS = {
     "keep_results": ("swarm.Mesh", "swarm.aio.Mesh"),
     "make_future": ("swarm.Mesh", "swarm.aio.Mesh"),
     "map_with": ("swarm.Mesh", "swarm.aio.Mesh"),
+    "private_in": ("swarm.adapter.files.Selection",),
     "sent_libraries": ("swarm.adapter.variables",),
     "shows_output": ("swarm.MeshExecutor",),
 }

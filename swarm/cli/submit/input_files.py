@@ -34,7 +34,7 @@ def shared_inputs(
     """Return the files of ``--with`` by their path in the task's folder, and a program such as ``./run.sh``.
 
     A file below the current directory keeps its relative path; any other is placed by its name. The secrets
-    in a folder are named, and left to the `workspace` if there is one.
+    in a folder are named, and left to the `workspace`. Without one they stay here.
 
     Raises:
         ConfigError: one cannot be read.
@@ -54,7 +54,7 @@ def shared_inputs(
     left_out: set[str] = set()
     for place, path in sorted(sources.items()):
         if place in left_out or not is_in_any(place, sources):
-            without = _set_aside(path, place, sources, workspace) if os.path.isdir(path) else set()  # noqa: PTH112
+            without = set_aside(path, place, sources, workspace)
             left_out.update([f"{place}/{name}" for name in without])
             inputs[place] = read_input(path, without)
     return {place: inputs[place] for place in sources if place in inputs}
@@ -77,10 +77,12 @@ def writable_among(shared: dict[str, Data], program: str) -> list[str]:
     ]
 
 
-def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Workspace | None) -> set[str]:
+def set_aside(folder: Path, place: str, asked: Container[str], workspace: Workspace | None) -> set[str]:
     """Return the names that the archive of a folder goes without, and tell of them and of its secrets."""
-    from swarm.trees.secrets import leads_out, secrets_among, secrets_line
+    from swarm.trees.secrets import leads_out, secrets_among
 
+    if not os.path.isdir(folder):  # noqa: PTH112 - a Path may raise
+        return set()
     entries = list(walk(folder, is_strict=False))
     links = {entry.name for entry in entries if entry.is_link and leads_out(entry.path, folder)}
     if names := [f"{place}/{link}" for link in sorted(links) if f"{place}/{link}" not in asked]:
@@ -92,10 +94,9 @@ def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Works
     }
     if workspace is not None:
         workspace.add_files({f"{place}/{name}": folder / name for name in secrets}, place, secrets)
-        return {*links, *secrets}
-    if secrets:
-        complain(secrets_line([f"{place}/{top}" for top in secrets.values()]))
-    return links
+    elif names := sorted({f"{place}/{top}" for top in secrets.values()}):
+        complain(f"not sending {listed(names)} (hidden or private); to send it, add it with --with")
+    return {*links, *secrets}
 
 
 def workspace_for(

@@ -22,7 +22,6 @@ from swarm.cli.submit.map_items import (
     cell_item,
     file_items,
     range_items,
-    report_private_content,
     table_rows,
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
@@ -138,7 +137,6 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     for doubt in dict.fromkeys([*template.doubts, *template.doubts_of(rows)]):
         complain(doubt)
     _warn_of_cells(rows, template.columns, args.colsep is not None and not args.is_csv)
-    report_private_content(rows)
     return launch(MapTasks(template, rows, options, args).work(), args)
 
 

@@ -89,6 +89,7 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
     them, and one line names the other files that no scan would send.
     """
     from swarm.trees.privacy import is_key, leads_to_private
+    from swarm.trees.secrets import HIDDEN, MAY_BE_SECRET, PRIVATE
     from swarm.trees.selection import Selection
 
     selection, asked = Selection(), [absolute(path) for path in shared]
@@ -106,7 +107,7 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
             and path.is_file()
             and (leads_to_private(path) if path.is_symlink() else is_key(str(path)))
         )
-        if is_secret or reasons & {"hidden", "private"}:
+        if is_secret or reasons & {HIDDEN, PRIVATE, MAY_BE_SECRET}:
             kept[item.place] = None
             return Item(cell, is_withheld=True)
         if reasons:
@@ -121,24 +122,6 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
             f"also sending {listed([*sent])} (hidden, ignored or private); --no-files takes cells as text"
         )
     return rows
-
-
-def report_private_content(rows: Iterable[Row]) -> None:
-    """Name the hidden, ignored and private files inside the items that are folders, which travel whole."""
-    folders = {item.file: item for row in rows for item in row if item.origin and item.file.is_dir()}
-    if not folders:
-        return
-    from swarm.trees.selection import Selection
-
-    selection_in, names = functools.lru_cache(Selection), list[str]()
-    for folder, item in folders.items():
-        selection = selection_in(root=folder.parent)
-        if selection.reasons_to_keep(folder.name):  # it was asked for, so only its content is judged
-            selection = selection_in(root=folder)
-        for path in selection.private_in(folder):
-            names.append(Path(item.spelled or item.text, path.relative_to(folder)).as_posix())
-    if names:
-        complain(f"also sending {listed(names)} (hidden, ignored or private), as an input folder goes whole")
 
 
 def range_items(text: str) -> list[Item]:

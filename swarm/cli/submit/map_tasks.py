@@ -14,6 +14,7 @@ from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import MapArguments
 from swarm.cli.submit.input_files import (
     SMALL_BYTES_MAX,
+    set_aside,
     shared_inputs,
     use_workspace,
     workspace_for,
@@ -56,7 +57,8 @@ class MapTasks:
         self._rows = rows
         self._options = options
         self._args = args
-        self._read = functools.lru_cache(CACHED_MAX)(read_input)  # combinations repeat their files
+        # Combinations repeat their files.
+        self._read = functools.lru_cache(CACHED_MAX)(lambda path: read_input(path, self._kept.get(path, ())))
         self._files = NamedFiles(template, args.are_files is not False, args.idempotency_key)
         self._workspace: Workspace | None = None
         shared: Sequence[Path] = args.shared
@@ -69,10 +71,21 @@ class MapTasks:
         self._included: set[Path] = set()
         if self._workspace is not None:
             self._include_outside(self._workspace)
+        self._kept = self._secrets_of_folders()
+        if self._workspace is not None:
             self._scan(self._workspace)
             environment = options.setdefault("environment", {})
             environment["env_vars"] = {**environment.get("env_vars", {}), MAP_VARIABLE: "1"}
         use_workspace(self._workspace, options)
+
+    def _secrets_of_folders(self) -> dict[Path, set[str]]:
+        """Return the names that the archive of each item goes without, if it is a folder."""
+        items = {item.file: item for row in self._rows for item in row if item.origin}
+        return {
+            path: set_aside(path, item.place, self._shared, self._workspace)
+            for path, item in items.items()
+            if path not in self._included and path.is_dir()
+        }
 
     def _include_outside(self, workspace: Workspace) -> None:
         from swarm.cli.submit.map_outside import include_items

@@ -16,10 +16,10 @@ from swarm.client.packages.requirements import Requirements
 from swarm.client.packages.status import status
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import wheel_file
+from swarm.formats.secrets import masked
 from swarm.packages.installed import OF_SWARM, Installed
 from swarm.packages.locks import Lock, Plan, Wheel
 from swarm.packages.pacing import SENT_PER_S, package_pacer
-from swarm.packages.pip import masked
 from swarm.packages.resolver import Resolver
 from swarm.packages.sources import Unavailable
 from swarm.packages.wheel_cache import Release

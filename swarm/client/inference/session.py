@@ -229,7 +229,6 @@ class SessionPackages:
     def _lock_of_named(self, lines: list[str], installed: dict[str, Installed]) -> Lock | None:
         """Return None where the nodes are to try for themselves: they may have an index or a compiler."""
         from swarm.client.inference.nodes import Nodes
-        from swarm.packages.pip import masked
         from swarm.packages.sources import Unavailable
 
         named = environments.requirements_of(lines)
@@ -245,11 +244,6 @@ class SessionPackages:
             say_once(
                 f"{error.reason.rpartition('; ')[2]}, so the nodes try with their own pip; else {error.cure}"
             )
-            for line in [masked(one) for one in lines if masked(one) != one and "${" not in one]:
-                cure = "keep it in ~/.netrc instead"
-                say_once(
-                    f"warning: the nodes store the password of `{line}`, and clients can read it; {cure}"
-                )
             return None
 
     def _lock_of(

@@ -11,13 +11,14 @@ from collections.abc import Callable, Iterable
 from typing import Final, final
 
 from swarm.client.console.stderr import say
-from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, looks_secret, word_for
+from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, word_for
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.formats.secrets import looks_secret
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
 
 _OF_LOGIN_OR_HARDWARE: Final = (

@@ -19,19 +19,9 @@ OF_THE_SESSION: Final = re.compile(
     re.IGNORECASE,
 )
 """What desktops, terminals and tools set, rather than users for their programs."""
-_PRIVATE_NAME: Final = (
-    r"(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|(KEY|TOKEN)(_|\d*$)|(^|_)(PASS|PWD?|PAT|AUTH|COOKIE)(_|$)"
-)
-_PRIVATE_VALUE: Final = r"(?i)://[^/\s:]*:[^/\s]*@|PRIVATE KEY|password="
 _READ_BY_BASH: Final = ("SHELLOPTS", "BASHOPTS", "BASH_ENV")
 _WORD_LENGTH_MAX: Final = 16
 _OPTION_LENGTH_MAX: Final = 32
-
-
-def looks_secret(name: str, value: str) -> bool:
-    """Return whether a variable may hold a password or a key."""
-    has_private_name = not function_in(name) and re.search(_PRIVATE_NAME, name)
-    return bool(value and (has_private_name or re.search(_PRIVATE_VALUE, value)))
 
 
 def users_variables() -> list[str]:

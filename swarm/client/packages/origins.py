@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.packages.project_files import dependencies_in, read_table, subtable
 from swarm.core.errors import ConfigError
-from swarm.packages.pip import masked
+from swarm.formats.secrets import masked
 from swarm.packages.platforms import normalized
 from swarm.packages.specifiers import parsed_line
 

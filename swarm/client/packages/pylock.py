@@ -12,7 +12,7 @@ from packaging.pylock import Package, PackageSdist, PackageWheel, Pylock, Pylock
 
 from swarm.client.packages.project_files import parsed_table
 from swarm.core.errors import ConfigError
-from swarm.packages.pip import masked
+from swarm.formats.secrets import masked
 from swarm.packages.platforms import normalized
 
 _CHOICE: Final = re.compile(r'"([^"]*)" (not )?in (extras|dependency_groups)')

@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING, Final, final
 from urllib.parse import urlsplit
 
 from swarm.core.errors import ConfigError
+from swarm.formats.secrets import masked
 from swarm.formats.text import read_text
-from swarm.packages.pip import CONSTRAINTS, PipFailed, masked, run_pip
+from swarm.packages.pip import CONSTRAINTS, PipFailed, run_pip
 from swarm.packages.platforms import installed_versions, normalized
 from swarm.packages.specifiers import allows, expanded, parsed_line
 from swarm.wire.facts import digest_of
@@ -66,6 +67,16 @@ class Requirements:
     links: list[Path] = field(default_factory=list)
     options: list[str] = field(default_factory=list)
     indexes: list[Index] = field(default_factory=list)
+
+    def check_for_passwords(self) -> None:
+        """Raise ConfigError if nodes may not store these, as they do when this computer has made no lock."""
+        pages = [data.decode() for name, data in self.files.items() if not name.endswith(".whl")]
+        for word in " ".join([*self.lines, *pages]).split():
+            if masked(word) != word and "${" not in word:
+                raise ConfigError(
+                    f"the nodes would store the password of {masked(word):.200}; "
+                    "take it out of the URL, and keep it in ~/.netrc"
+                )
 
 
 def read_requirements(given: Path | Sequence[str], wheels: Sequence[Path] = ()) -> Requirements:

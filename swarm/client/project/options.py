@@ -16,13 +16,14 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from swarm.client.console.stderr import say_once
-from swarm.client.inference.variables import OF_THIS_COMPUTER, looks_secret
+from swarm.client.inference.variables import OF_THIS_COMPUTER
 from swarm.client.packages.project_files import parsed_table, project_folders, subtable
 from swarm.client.project.quick_look import may_have_options
 from swarm.client.specs.options import make_options
 from swarm.core.errors import ConfigError
 from swarm.core.sizes import missing_unit
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.formats.secrets import looks_secret
 from swarm.formats.text import decode_text, read_bytes
 from swarm.trees.privacy import is_home
 from swarm.trees.walk import absolute, walk

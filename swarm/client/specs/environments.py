@@ -66,9 +66,9 @@ from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
-from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_unasked
+from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules
 from swarm.trees.layout import Layout
-from swarm.trees.secrets import files_naming_secrets
+from swarm.trees.secrets import package_files
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
@@ -195,10 +195,10 @@ def _count_before_lock(description: Description) -> int:
 
 def packed_unasked(module: Path) -> Data:
     """Return the archive of a module without files that may be private; ConfigError if it is too large."""
-    files = files_unasked(module.resolve(), say_line) if module.is_dir() else []
+    files = package_files(module.resolve(), say_line, [".*"], [".gitignore"]) if module.is_dir() else []
     if sum([path.stat().st_size for path in files]) > _UNASKED_SIZE_MAX:
         raise ConfigError(f"{module} has more than 100 MB; name it in py_modules (--py-module) to send it")
-    return _packed_module(module, lambda _root: iter(files))
+    return _packed_module(module, lambda _root: files)
 
 
 def requirements_of(lines: list[str]) -> Requirements | None:
@@ -413,10 +413,11 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     archives: list[Data] = []
     working_dir, needs = b"", ""
     files_of = functools.partial(
-        files_naming_secrets,
+        package_files,
         excludes=_list_of(environment, "excludes"),
-        names=_list_of(environment, "ignore_files"),
+        ignore_files=_list_of(environment, "ignore_files"),
         say=say_line,
+        is_named=True,
     )
     workspace, identity = _workspace_in(environment), b""
     if workspace is not None:
@@ -505,7 +506,7 @@ def _is_wheel(module: object) -> bool:
 # Files
 
 
-def _packed_module(module: object, files_of: Callable[[Path], Iterator[Path]]) -> Data:
+def _packed_module(module: object, files_of: Callable[[Path], list[Path]]) -> Data:
     if isinstance(module, ModuleType):
         path = _place_of(module)
     elif isinstance(module, (str, Path)):
@@ -558,7 +559,7 @@ def _needs_of(selection: Selection) -> str:
     return " ".join(sorted(found))
 
 
-def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], Iterator[Path]]) -> Data:
+def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], list[Path]]) -> Data:
     """Return the archive of a folder.
 
     Raises:
@@ -734,6 +735,7 @@ class JobEnvironments:
         from swarm.client.packages.downloads import local_archive, platforms_of  # seldom needed
 
         found = _requirements_read[tuple(description.requirements)]
+        found.check_for_passwords()
         try:
             platforms = platforms_of(list_nodes())
         except (SwarmError, TimeoutError):  # the event loop of `swarm.aio` cannot wait for an answer

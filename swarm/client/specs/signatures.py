@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 from collections.abc import Callable, Mapping, Sequence
-from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
+from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
+
+from swarm.formats.secrets import is_password
 
 
 def check_call(
@@ -67,6 +70,27 @@ def _open_parameters(function: Callable[..., Any], given: int) -> set[str]:
         if not any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):
             break  # it passes on no others
     return names
+
+
+def with_named_passwords(
+    function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return the arguments of a checked call, with a password as a keyword, so that listings can hide it."""
+    first = password_position(function)
+    if first >= len(args):
+        return args, kwargs
+    return args[:first], dict(zip(function.__code__.co_varnames[first:], args[first:], strict=False)) | kwargs
+
+
+def password_position(function: object) -> int:
+    """Return the place of a function's first parameter that is named like a password, else a huge number."""
+    return _password_position(function.__code__) if type(function) is FunctionType else sys.maxsize
+
+
+@functools.lru_cache(maxsize=256)
+def _password_position(code: CodeType) -> int:
+    places = range(code.co_posonlyargcount, 0 if code.co_flags & inspect.CO_VARARGS else code.co_argcount)
+    return next((place for place in places if is_password(code.co_varnames[place])), sys.maxsize)
 
 
 def check_signature(

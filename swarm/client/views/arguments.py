@@ -12,18 +12,33 @@ import shlex
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
-from swarm.packages.pip import masked
+from swarm.formats.secrets import MASK, is_password, masked_text, masked_words, secret_values
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK, RANGE
 
 TEXT_SIZE_MAX: Final = 200
 ASKED_MAX: Final = 200
+_FILE: Final = "\0"
+"""Stands for a word that is a file: no real word has this character."""
 
 
 class _Masking(reprlib.Repr):
     def repr_str(self, x: str, level: int) -> str:
-        return super().repr_str(masked(x), level)  # before the shortening can hide that it is a URL
+        return super().repr_str(_hidden(x), level)  # before the shortening can hide what it is
+
+    def repr_dict(self, x: dict[Any, Any], level: int) -> str:
+        return super().repr_dict(_without_passwords(x), level)
+
+
+def _without_passwords(named: dict[Any, Any]) -> dict[Any, Any]:
+    return {name: MASK if is_password(name) else value for name, value in named.items()}
+
+
+def _hidden(text: str) -> str:
+    for secret in secret_values():
+        text = text.replace(secret, MASK)
+    return masked_text(text)
 
 
 _SHORT: Final = _Masking()
@@ -54,7 +69,8 @@ def arguments_text(kind: int, payload: bytes, size: int, inputs: list[str]) -> s
         else:
             order: Any = unpack_untrusted(payload)
             words = order[{KIND_PROGRAM: "argv", KIND_SCRIPT: "args"}[kind]]
-            text = " ".join([shlex.quote(masked(one)) if isinstance(one, str) else "<file>" for one in words])
+            shown = masked_words([_hidden(word) if isinstance(word, str) else _FILE for word in words])
+            text = " ".join(["<file>" if word == _FILE else shlex.quote(word) for word in shown])
     except Exception:
         return f"<{size:,} bytes>" if kind in (KIND_PYTHON, KIND_PROGRAM) else ""
     return text if len(text) <= TEXT_SIZE_MAX else f"{text[: TEXT_SIZE_MAX - 1]}…"
@@ -67,6 +83,7 @@ def _of_function(payload: bytes, inputs: list[str]) -> str:
         calls = fields[0] if payload.startswith(RANGE) else fields[:1]
         payload, more = calls[0], f" (the first of {len(calls)} calls)" if len(calls) > 1 else ""
     args, kwargs = _Reader(payload, inputs).load()
+    kwargs = _without_passwords(kwargs)
     words = [*map(_SHORT.repr, args), *[f"{name}={_SHORT.repr(value)}" for name, value in kwargs.items()]]
     return ", ".join(words) + more
 

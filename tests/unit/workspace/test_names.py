@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.trees.ignore_files import files_to_send, files_unasked
+from swarm.trees.secrets import package_files
 from swarm.workspace import capture
 from swarm.workspace.manifest import IGNORED, Header, Manifest, manifest_untrusted
 from swarm.workspace.project import Workspace
@@ -98,13 +98,11 @@ def test_a_link_out_of_a_named_folder_is_reported_and_leads_to_nothing_private()
     Path("../closed").chmod(0o600)
     for name, target in targets.items():
         Path(name).symlink_to(target)
-    workspace, archived, unasked = Workspace(whole=True), [], []
-    assert served(workspace) == {"table", "own.pem"}
+    workspace, lines = Workspace(whole=True), []
+    assert (served(workspace), workspace.listing()[0]) == ({"table", "own.pem"}, [])
     assert all(name in "".join(workspace.report()) for name in (*targets, "own.pem"))
-    assert [one.name for one in files_to_send(Path.cwd(), say=archived.append)] == ["own.pem", "table"]
-    assert all(name in "".join(archived) for name in targets)
-    assert [one.name for one in files_unasked(Path.cwd(), unasked.append)] == ["table"]
-    assert all(name in "".join(unasked) for name in ("table", "own.pem"))
+    assert package_files(Path.cwd(), lines.append) == []
+    assert all(name in "".join(lines) for name in (*targets, "own.pem"))
 
 
 def test_the_disk_is_asked_whether_it_ignores_case(monkeypatch):

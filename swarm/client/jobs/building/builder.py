@@ -54,7 +54,7 @@ from swarm.client.specs.pickling.shared_objects import may_share
 from swarm.client.specs.pickling.snapshots import Batch, Definitions, Snapshots
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
-from swarm.client.specs.signatures import check_call
+from swarm.client.specs.signatures import check_call, with_named_passwords
 from swarm.client.specs.tasks import (
     Call,
     OutputOf,
@@ -393,6 +393,7 @@ class JobBuilder:
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
             args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
+        args, kwargs = with_named_passwords(function, args, kwargs)
         data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             args = (function, *args)

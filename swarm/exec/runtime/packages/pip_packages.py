@@ -25,7 +25,8 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, node_failure
 from swarm.exec.runtime.packages.env_cache import PACKAGES, EnvironmentFailed
 from swarm.exec.runtime.this_task import this_task
-from swarm.packages.pip import PipFailed, masked, run_pip
+from swarm.formats.secrets import masked
+from swarm.packages.pip import PipFailed, run_pip
 from swarm.serialization.folders.archives import packed_files, unpack_files
 from swarm.wire.facts import Failure, digest_of
 from swarm.wire.messages import ERROR_TASK

@@ -68,6 +68,25 @@ def test_arguments_are_shown_without_running_their_pickle(tmp_path):
     assert len(text_of(*["x" * 500] * 9)) == 200
 
 
+def test_passwords_are_not_shown(monkeypatch):
+    monkeypatch.setenv("SHOP_TOKEN", "from-the-shell")
+    assert text_of("from-the-shell", {"api_key": "x", "key": 1}, db_password=1234, max_tokens=5) == (
+        "'****', {'api_key': '****', 'key': 1}, db_password='****', max_tokens=5"
+    )
+    words = [
+        "curl",
+        "--password",
+        "x",
+        "--token=x",
+        "-H",
+        "Authorization: Bearer x",
+        "A=1 PASS='x x' b --pwd x",
+    ]
+    payload = pack({"argv": words})
+    assert "x" not in (shown := arguments_text(KIND_PROGRAM, payload, len(payload), []))
+    assert "A=1 PASS=**** b" in shown
+
+
 def test_our_own_objects_are_shown_by_their_class_and_an_item_as_itself():
     assert text_of(Run(["a"], 1, "", {}, "", 0)) == "<Run>"
     assert text_of(StandIn(operator.getitem, ("first", "second"), 1)) == "'second'"
