@@ -115,6 +115,7 @@ class Mesh:
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
+        digest_key: under which nodes digest the large values of its functions.
         task_defaults: the options that the project gives to tasks which do not say theirs.
     """
 
@@ -124,6 +125,7 @@ class Mesh:
         self.shows_output = self.is_private = self.is_embedded = self.has_folder = False
         self.has_explicit_workspace = False
         self.signing_key: SigningKey | None = None
+        self.digest_key = transport.reach.credentials.digest_key
         self.engine: Final = Engine(Session(), transport, addresses, name)
         session = self.engine.session
         self.shell_settings: Settings | None = Settings(lambda: session.is_mesh_utc)

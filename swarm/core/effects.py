@@ -441,11 +441,13 @@ class ExecutorTask(Record):
         units: of resources, which it holds alone.
         restored: data of the checkpoint that it resumes from, b"" for none.
         signature: of its submitter, b"" for none.
+        digest_key: as in its `Assignment`.
     """
 
     __slots__ = (
         "attempt",
         "cpus",
+        "digest_key",
         "disk_bytes",
         "environment",
         "function",
@@ -482,6 +484,7 @@ class ExecutorTask(Record):
         units: HeldUnits = (),
         restored: bytes = b"",
         signature: bytes = b"",
+        digest_key: bytes = b"",
     ) -> None:
         self.handle: Final = handle
         self.job: Final = job
@@ -500,6 +503,7 @@ class ExecutorTask(Record):
         self.units: Final = units
         self.restored: Final = restored
         self.signature: Final = signature
+        self.digest_key: Final = digest_key
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -520,6 +524,7 @@ class ExecutorTask(Record):
             self.units,
             self.restored,
             self.signature,
+            self.digest_key,
         )
 
 

@@ -39,6 +39,9 @@ GATHERED: Final = 3 * BORROWED_STEP
 """Added to the number of a slice where that stands for an output; like borrowed ones, these are transient."""
 DIGEST_ATTRIBUTE: Final = "user.swarm.digest"
 """Extended attribute in which the writer of an object's file leaves its digest, where there are any."""
+KEYED_HEAD_SIZE: Final = 64
+KEYED_HEAD_START: Final = b"\x80\x05C\x3bswarm digest 1"
+"""Of the head in `swarm.formats.keyed_digests`, which reads as the start of a pickle and does nothing."""
 OBJECT_MODE: Final = 0o444
 """Of the files of objects, which never change: programs get links to them."""
 NO_NODE: Final = b""

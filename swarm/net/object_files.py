@@ -14,12 +14,13 @@ import errno
 import os
 import stat
 import threading
-from hashlib import blake2b
 from pathlib import Path
 from typing import BinaryIO, Final, cast
 
 from swarm.core.errors import StorageError
-from swarm.core.ids import DIGEST_SIZE, OBJECT_MODE
+from swarm.core.ids import OBJECT_MODE
+from swarm.exec.ipc.spare_files import take_spare
+from swarm.formats.keyed_digests import ObjectHash
 from swarm.net.fsync import full_fsync, sync_folder
 from swarm.trees.hard_links import name_new_file
 
@@ -38,13 +39,16 @@ class ObjectConflict(StorageError):
 class IncomingObject:
     """A file that is being received: written in order, digested on the way, then moved into place."""
 
-    def __init__(self, path: Path, number: int, may_replace: bool = False) -> None:
-        """Begin a file that will become `path`; `number` tells it from other beginnings."""
+    def __init__(self, path: Path, number: int, may_replace: bool = False, like: bytes = b"") -> None:
+        """Begin a file that will become `path`; `number` tells it from other beginnings.
+
+        `like` is as for `ObjectHash`.
+        """
         self._path: Final = path
         self._may_replace: Final = may_replace
         self._draft = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
         self._file: BinaryIO | None = None
-        self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
+        self._hash: Final = ObjectHash(like)
         self._told_digest = b""
 
     def adopt(self, pid: int, size: int, digest: bytes) -> None:
@@ -53,6 +57,12 @@ class IncomingObject:
         self._file = open_in_store(self._draft)
         if os.fstat(self._file.fileno()).st_size != size:
             raise OSError(errno.EINVAL, f"the file does not have {size} bytes")
+
+    def expect(self, size: int) -> None:
+        """Before the first write: take that exactly so many bytes will come; raises OSError."""
+        take_spare(self._draft, size)
+        if self._draft.exists():
+            self._file = cast(BinaryIO, open(self._draft, "r+b", buffering=0, opener=open_no_link))  # noqa: SIM115
 
     def write(self, data: bytes | memoryview) -> BinaryIO:
         """Append to the file and return it; OSError when the disk is full."""
@@ -81,7 +91,7 @@ class IncomingObject:
             seal_file(self.write(b"").fileno())
             (os.replace if self._may_replace else name_new_file)(self._draft, self._path)
         except FileExistsError:
-            if digest_file(self._path) != self.digest():
+            if digest_file(self._path, self.digest()) != self.digest():
                 raise ObjectConflict(f"the object {self._path.name} exists with other content") from None
         finally:
             self.abandon()
@@ -146,9 +156,9 @@ def sync_file(path: Path) -> None:
     sync_folder(path.parent)
 
 
-def digest_file(path: Path) -> bytes:
-    """Return the digest of a file."""
-    digest = blake2b(digest_size=DIGEST_SIZE)
+def digest_file(path: Path, like: bytes) -> bytes:
+    """Return the digest of a file; `like` is as for `ObjectHash`."""
+    digest = ObjectHash(like)
     with open_in_store(path) as file:
         while data := file.read(READ_SIZE):
             digest.update(data)

@@ -5,7 +5,8 @@ of `ALIGNMENT`, so that a task on the node that has the file gets arrays that li
 tasks share the memory of one, and a page that a task writes to becomes its own (copy-on-write).
 
 Layout, integers little-endian: u64 count of buffers, u64 size of the pickle, u64 size of each buffer; the
-pickle; then each buffer after zeros up to the next multiple of `ALIGNMENT`.
+pickle; then each buffer after zeros up to the next multiple of `ALIGNMENT`. The head of
+`swarm.formats.keyed_digests` may come first.
 """
 
 from __future__ import annotations
@@ -14,16 +15,13 @@ import mmap
 import pickle
 import struct
 import sys
-import threading
-from collections.abc import Sequence
 from typing import IO, Any, Final, TypeAlias
 
-from swarm.core.ids import DIGEST_SIZE
+from swarm.core.ids import KEYED_HEAD_SIZE, KEYED_HEAD_START
 
 ALIGNMENT: Final = 64
 BUFFER_SIZE_MIN: Final = 65536
 """Smaller buffers stay inside the pickle."""
-THREADED_SIZE_MIN: Final = 4 * 1024 * 1024
 _NO_RESERVE: Final[int] = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
 """Without it, Linux refuses a writable mapping that is larger than the machine's memory."""
 _NUMBER: Final = struct.Struct("<Q")
@@ -104,6 +102,8 @@ def load_views(data: memoryview) -> tuple[memoryview, list[memoryview]]:
     Raises:
         ValueError: it is cut, or something else.
     """
+    if bytes(data[: len(KEYED_HEAD_START)]) == KEYED_HEAD_START:
+        data = data[KEYED_HEAD_SIZE:]
     size = len(data)
     count = _NUMBER.unpack_from(data, 0)[0] if size >= _NUMBER.size else size
     at = (2 + count) * _NUMBER.size
@@ -133,30 +133,3 @@ def load_mapped(file: IO[bytes]) -> Any:
     view = memoryview(mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE | _NO_RESERVE))
     pickled, views = load_views(view)
     return pickle.loads(pickled, buffers=views)
-
-
-def write_with_digest(file: IO[bytes], pieces: Sequence[Piece]) -> bytes:
-    """Write pieces into a file and return the digest of all; OSError when the disk is full.
-
-    Large ones are digested in a thread meanwhile, which takes about as long.
-    """
-    from hashlib import blake2b  # costs clients without large values a megabyte
-
-    digest = blake2b(digest_size=DIGEST_SIZE)
-
-    def take_in() -> None:
-        for piece in pieces:
-            digest.update(piece)
-
-    is_large = sum([len(piece) for piece in pieces]) >= THREADED_SIZE_MIN
-    helper = threading.Thread(target=take_in) if is_large else None
-    if helper is not None:
-        helper.start()
-    try:
-        file.writelines(pieces)
-    finally:
-        if helper is not None:
-            helper.join()
-    if helper is None:
-        take_in()
-    return digest.digest()

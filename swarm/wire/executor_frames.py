@@ -26,8 +26,8 @@ answers ``[CLAIM, names, job]``: all that the process has claimed, and a job tha
 ``[RENAME, name]`` tells an executor what its node is called from the next task on.
 
 A task saves its state with ``[CHECKPOINT, handle, data, kind]`` (`swarm.wire.task_checkpoints`). A RUN that
-resumes has these data after its units. That of a signed task has units and these data, even if empty, and
-then its signature.
+resumes has these data after its units. Its signature or nil, and its key for digests, follow. A RUN has all
+of these four, or none.
 
 With ``[GRACE, 1]`` a process asks for SIGTERM, and `GRACE_S` to act on it, before it is killed.
 ``[GRACE, 0]`` says that it has stopped. The executor of a script or command gets SIGTERM unasked, and answers

@@ -66,6 +66,8 @@ ALONE: Final = "alone"
 """Likewise True for a graph that goes on without its program, whose results somebody fetches later."""
 ALLOWS_FAILURE: Final = "allows_failure"
 """Likewise True for a graph in which some tasks have `TaskOptions.tolerated` inputs."""
+DIGEST_KEY: Final = "digest_key"
+"""Likewise the `Assignment.digest_key` of its functions, if its client can check such digests."""
 KEYS: Final = "keys"
 """In the meta of any part that a script submits: those of its tasks (the client's `task_keys`)."""
 KEYS_MAX: Final = 50_000

@@ -1,11 +1,11 @@
 """Assignments: the leader's order to a node to run a task, and its layout on the wire.
 
 ``[job, task, attempt, kind, name, function | nil, payload, inputs, output_count, cpus, memory_bytes,
-timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature, shares, pin, is_intermediate]``,
-those after the timeout only as far as one of them is set, with function and each input ``[task, output,
-digest | nil, size, encoding, data | nil, holders]``; objects belong to the job of the task that uses them.
-Resources are rounded up, and shares are the exact ones if there is a fraction. From level 4 on, a node that
-has the task's part may get ``[part, digest]`` for the payload.
+timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature, shares, pin, is_intermediate,
+digest_key]``, those after the timeout only as far as one of them is set, with function and each input
+``[task, output, digest | nil, size, encoding, data | nil, holders]``; objects belong to the job of the task
+that uses them. Resources are rounded up, and shares are the exact ones if there is a fraction. From level 4
+on, a node that has the task's part may get ``[part, digest]`` for the payload.
 
 An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
 ``[digest, is_sliced, members]``, each member as an input.
@@ -160,12 +160,14 @@ class Assignment(Record):
         signature: see `swarm.wire.signed_work`; b"" for unsigned work.
         pin: see `TaskOptions`.
         is_intermediate: whether only other tasks need its outputs, so that no record has to hold them.
+        digest_key: under which its large values are digested (`swarm.formats.keyed_digests`), b"" for none.
     """
 
     __slots__ = (
         "attempt",
         "checkpoint",
         "cpus",
+        "digest_key",
         "disk_bytes",
         "environment",
         "function",
@@ -205,7 +207,9 @@ class Assignment(Record):
         signature: bytes = b"",
         pin: bytes = b"",
         is_intermediate: bool = False,
+        digest_key: bytes = b"",
     ) -> None:
+        self.digest_key = digest_key
         self.is_intermediate = is_intermediate
         self.pin: Final = pin
         self.job: Final = job
@@ -247,6 +251,7 @@ class Assignment(Record):
             self.signature,
             self.pin,
             self.is_intermediate,
+            self.digest_key,
         )
 
     def to_wire(self) -> list[object]:
@@ -267,7 +272,8 @@ class Assignment(Record):
         ]
         saved = self.checkpoint
         whole = whole_units(self.resources) if self.resources else self.resources
-        has_shares = whole != self.resources or len(self.pin) > 0 or self.is_intermediate
+        has_last = self.is_intermediate or len(self.digest_key) > 0
+        has_shares = whole != self.resources or len(self.pin) > 0 or has_last
         has_more = saved is not None or len(self.signature) > 0 or has_shares
         if self.disk_bytes or self.environment or self.resources or has_more:
             fields += [self.disk_bytes, self.environment]
@@ -279,10 +285,12 @@ class Assignment(Record):
             fields.append(self.signature)
         if has_shares:
             fields.append(resource_words(self.resources))
-        if self.pin or self.is_intermediate:
+        if self.pin or has_last:
             fields.append(self.pin)
-        if self.is_intermediate:
-            fields.append(True)
+        if has_last:
+            fields.append(self.is_intermediate)
+        if self.digest_key:
+            fields.append(self.digest_key)
         return fields
 
 
@@ -338,6 +346,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
         signature,
         body.take_bytes() if body.has_more() else b"",
         body.has_more() and body.take_bool(),
+        body.take_bytes() if body.has_more() else b"",
     )
 
 

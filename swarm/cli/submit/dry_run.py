@@ -72,7 +72,9 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     from swarm.wire.job_part import job_part_untrusted
     from swarm.wire.messages import KIND_DATA
 
-    nobody = SimpleNamespace(environment=b"", shows_output=False, signing_key=None, wake=lambda: None)
+    nobody = SimpleNamespace(
+        environment=b"", shows_output=False, signing_key=None, digest_key=b"", wake=lambda: None
+    )
     job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
     tasks: list[TaskSpec] = []

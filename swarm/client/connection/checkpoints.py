@@ -19,8 +19,8 @@ from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import Upload
 from swarm.core.errors import SwarmError
 from swarm.core.ids import JobId
+from swarm.formats.keyed_digests import has_digest
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
-from swarm.wire.facts import digest_of
 
 WEIGHT_MIN: Final = 128 * 1024
 """A session that has submitted less, some sixty tasks, asks for no checkpoint."""
@@ -104,7 +104,7 @@ class Checkpoints:
         for task, output, stored in checkpoint.brought():
             with trio.fail_after(FETCH_S):
                 data, encoding = await self._results.fetch(job.job, task, output)
-            if digest_of(data) != stored.digest:
+            if not has_digest(data, stored.digest):
                 return  # it was lost, and has come out otherwise the second time
             uploads.append(Upload(task, data, encoding, stored.digest, output))
             await self._put(job.job, uploads[-1])  # now: a node without room must not fail the job

@@ -23,8 +23,9 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.futures import Future
 from swarm.core.errors import ConnectionLost, ProtocolError, TransportError
 from swarm.core.ids import DIGEST_SIZE, GATHERED, Address, JobId, NodeId, ObjectName, short
+from swarm.formats.keyed_digests import has_digest
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
-from swarm.wire.facts import Output, digest_of
+from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_SLICE
 from swarm.wire.snapshots import is_segment
 
@@ -153,7 +154,7 @@ class LargeResults:
                 async with self._transport.objects.request((node, [address]), "GET", target, []) as http:
                     if http.status == 200:
                         await http.receive_body(data.extend, found.size)
-            if digest_of(content := bytes(data)) == found.digest:
+            if has_digest(content := bytes(data), found.digest):
                 return content, found.encoding
         return None
 

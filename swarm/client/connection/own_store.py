@@ -19,10 +19,10 @@ from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import SwarmError
 from swarm.core.ids import Address, ObjectName, object_path
 from swarm.exec.ipc.store_quota import HALF, bound_of
+from swarm.formats.keyed_digests import has_digest
 from swarm.net.object_files import open_in_store, placed_path
 from swarm.net.transfer.batches import STORE_PATH, Announced
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.facts import digest_of
 
 _ANSWER_BYTES_MAX: Final = 64 * 1024
 
@@ -71,7 +71,7 @@ class OwnStore:
 
         def read(path: Path) -> bytes | None:
             with contextlib.suppress(OSError), open_in_store(path) as file:
-                return data if digest_of(data := file.read(size)) == digest else None
+                return data if has_digest(data := file.read(size), digest) else None
             return None
 
         folder = await self._find()

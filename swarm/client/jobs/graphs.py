@@ -56,7 +56,7 @@ from swarm.client.specs.tasks import (
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.serialization.serialize import FileOf, Reference
-from swarm.wire.job_part import ALLOWS_FAILURE
+from swarm.wire.job_part import ALLOWS_FAILURE, DIGEST_KEY
 
 if TYPE_CHECKING:
     import networkx
@@ -119,6 +119,7 @@ def new_job(
         "on_error": on_error or ("continue" if is_session else "fail"),
         "priority": priority,
         "submitted_at": time.time(),
+        DIGEST_KEY: owner.digest_key,
     }
     if os.environ.get("SWARM_JOB"):
         meta |= {"parent": readable(os.environ["SWARM_JOB"]), **script_attempt()}

@@ -67,11 +67,13 @@ class Owner(Protocol):
         environment: of tasks that name none; see `TaskOptions`.
         shows_output: whether what tasks print and log appears here.
         signing_key: signs its tasks, None for none.
+        digest_key: see `swarm.wire.job_part.DIGEST_KEY`.
     """
 
     environment: bytes
     shows_output: bool
     signing_key: SigningKey | None
+    digest_key: bytes
 
     def wake(self) -> None:
         """Have parts and releases taken soon; called from any thread."""

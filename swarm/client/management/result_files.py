@@ -15,10 +15,11 @@ from typing import Final, final
 from swarm.client.management.queries import Say, warn
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result
 from swarm.core.errors import SerializationError, StorageError
+from swarm.core.ids import KEYED_HEAD_SIZE, KEYED_HEAD_START
 from swarm.formats.file_names import allowed_name
 from swarm.trees.staging import Staged, naming
 from swarm.trees.writer import TreeWriter
-from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_RAW
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
 
 NAME_BYTES_MAX: Final = 200
 _NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f/]")
@@ -179,6 +180,8 @@ def as_plain_pickle(data: bytes, encoding: int) -> bytes:
     """
     from swarm.serialization.serialize import PROTOCOL, load_value
 
+    if encoding == ENCODING_PICKLE and data.startswith(KEYED_HEAD_START):
+        return data[KEYED_HEAD_SIZE:]  # a saved file may be passed on, and the key must not be
     if encoding != ENCODING_BUFFERS:
         return data
     try:

@@ -7,7 +7,6 @@ import errno
 import itertools
 import os
 from collections.abc import Iterator
-from hashlib import blake2b
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -15,7 +14,8 @@ import trio
 
 from swarm.core.effects import RepairBlock
 from swarm.core.errors import ConnectFailed, RemoteProtocolError, TransportError
-from swarm.core.ids import DIGEST_SIZE, ObjectName, object_path, parse_object_path
+from swarm.core.ids import ObjectName, object_path, parse_object_path
+from swarm.formats.keyed_digests import ObjectHash
 from swarm.net.fsync import full_fsync, sync_folder
 from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.net.transfer.chunks import chunks_in, fetch_chunks, is_intact
@@ -47,9 +47,12 @@ def blocks_in(store: Path) -> list[ObjectName]:
     return found
 
 
-def inspect(path: Path) -> Stored:
-    """Sync a file and read it back from the disk, past the page cache where possible; raises OSError."""
-    digest = blake2b(digest_size=DIGEST_SIZE)
+def inspect(path: Path, like: bytes = b"") -> Stored:
+    """Sync a file and read it back from the disk, past the page cache where possible; raises OSError.
+
+    `like` is as for `ObjectHash`.
+    """
+    digest = ObjectHash(like)
     with open_in_store(path) as file:
         about = os.fstat(file.fileno())
         full_fsync(file.fileno())

@@ -94,7 +94,7 @@ class KeptObjects:
                 entry.parent.mkdir(exist_ok=True)
                 (self._store / path).rename(entry)
         with contextlib.suppress(OSError):
-            (self._trash.put if is_synced else Path.unlink)(self._store / path)
+            (self._trash.put if is_synced else self._trash.recycle)(self._store / path)
         if is_synced:
             self._persist(Erase(STORE_TABLE, path.encode() + _KEY_END))
 

@@ -97,7 +97,7 @@ def _place_if_intact(source: Path, target: Path, wanted: str) -> bool:
             source.rename(target)  # it returns to the cache when the new job releases it
         else:
             link_or_copy(source, target)
-        is_intact = digest_file(target).hex() == wanted
+        is_intact = digest_file(target, bytes.fromhex(wanted)).hex() == wanted
     finally:
         if not is_intact:
             target.unlink(missing_ok=True)

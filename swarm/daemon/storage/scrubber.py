@@ -115,7 +115,7 @@ class Scrubber:
     async def verify(self, name: ObjectName) -> Stored | None:
         """Read an object from the disk, and tell the node if it has changed; None if it is not here."""
         known = self._find(name)
-        found = None if known is None else await self._inspect(name)
+        found = None if known is None else await self._inspect(name, known.digest)
         if known is None or self._find(name) != known:
             return found
         if found is None and not os.path.lexists(self._store / object_path(name)):  # noqa: ASYNC240
@@ -137,12 +137,12 @@ class Scrubber:
         if not self._kept.is_noted(object_path(name), found.modified_ns):  # it has replaced a damaged copy
             self._kept.note_result(name, found.digest, found.size, ENCODING_RAW, found.modified_ns)
 
-    async def _inspect(self, name: ObjectName) -> Stored | None:
+    async def _inspect(self, name: ObjectName, like: bytes = b"") -> Stored | None:
         path = self._store / object_path(name)
         try:
             while True:
                 found = await trio.to_thread.run_sync(
-                    inspect, path, abandon_on_cancel=True, limiter=self._reading
+                    inspect, path, like, abandon_on_cancel=True, limiter=self._reading
                 )
                 if path.lstat().st_ino == found.inode:  # else it was replaced meanwhile
                     return found

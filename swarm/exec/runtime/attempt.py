@@ -44,6 +44,7 @@ class Attempt:
         units: the name of each resource that it holds, and the numbers of its units.
         checkpoint: the data from which it resumes, b"" for none.
         signature: None unless the work is signed.
+        digest_key: for `OutputWriter`.
         was_asked: whether a call has done what no other call of its range may do, such as `this_task()`.
         saving: the state of its checkpoints, from the first use.
         staged: the paths that a call has returned as results.
@@ -79,6 +80,7 @@ class Attempt:
         units: Sequence[tuple[str, list[int]]] = (),
         checkpoint: bytes = b"",
         signature: bytes | None = None,
+        digest_key: bytes = b"",
     ) -> None:
         self.handle = handle
         self.kind = kind
@@ -96,6 +98,7 @@ class Attempt:
         self.units = units
         self.checkpoint = checkpoint
         self.signature = signature
+        self.digest_key = digest_key
 
     @property
     def job(self) -> str:

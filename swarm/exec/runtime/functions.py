@@ -127,7 +127,7 @@ class PythonRunner:
                 if settle is not None:
                     settle(None)
                 if sliced is None:
-                    outputs, has_staged = self._outputs_of(result, loaded.call, name, output_count, stem)
+                    outputs, has_staged = self._outputs_of(result, loaded.call, attempt, output_count)
                 else:
                     outputs, has_staged = [result.to_wire()], sliced.has_staged
             finally:
@@ -221,7 +221,7 @@ class PythonRunner:
         return failure_of(error, with_cure=not (has_files and isinstance(error, OSError)))
 
     def _outputs_of(
-        self, result: object, call: object, name: str, output_count: int, stem: str
+        self, result: object, call: object, attempt: Attempt, output_count: int
     ) -> tuple[list[object], bool]:
         """Return the outputs as they travel, and whether one was a staged file."""
         if type(result) in _NUMBERS and output_count == 1:
@@ -229,7 +229,8 @@ class PythonRunner:
             if len(data) <= INLINE_SIZE_MAX:
                 return [[digest_of(data), len(data), ENCODING_PICKLE, data]], False
         labels = call.labels if isinstance(call, Labelled) else ()
-        outputs, has_staged = _keep_all(name, result, output_count, labels, OutputWriter(self._store, stem))
+        writer = OutputWriter(self._store, attempt.stem, attempt.digest_key)
+        outputs, has_staged = _keep_all(attempt.name, result, output_count, labels, writer)
         return [output.to_wire() for output in outputs], has_staged
 
     def _report_lost_file(self, call: object, task_name: str, path: str) -> None:

@@ -156,10 +156,11 @@ class Runner:
         self._began_s = 0.0
         self._verify: Callable[[Attempt, list[TaskInput]], None] | None = None
         if trusted := os.environ.get(TRUSTED_KEYS_VARIABLE):
-            from swarm.exec.runtime.checks.verification import Verifier  # it loads cryptography
+            from swarm.exec.runtime.checks.verification import Verifier  # few nodes need it
 
             self._verify = Verifier(trusted.split()).verify
-            note_preloaded("cryptography")
+        note_preloaded("cryptography")  # by `swarm.formats.keyed_digests`
+        note_preloaded("_cffi_backend")
 
     def serve(self) -> None:
         """Run tasks until the node hangs up, or this executor is spent."""

@@ -557,6 +557,7 @@ class Dispatcher:
             executor.units,
             run.restored(),
             assignment.signature,
+            assignment.digest_key,
         )
         executor.outbox.append(task)
 

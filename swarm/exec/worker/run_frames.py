@@ -56,12 +56,8 @@ class RunFrames:
             task.environment,
             task.attempt,
         ]
-        if task.units or task.restored or task.signature:
-            frame.append(task.units)
-        if task.restored or task.signature:
-            frame.append(task.restored)
-        if task.signature:
-            frame.append(task.signature)
+        if task.units or task.restored or task.signature or task.digest_key:
+            frame += [task.units, task.restored, task.signature or None, task.digest_key]
         return frame
 
     def _function_field(self, function: InputValue) -> object:

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from swarm.core.errors import ConfigError, RemoteProtocolError
-from swarm.core.ids import short
+from swarm.core.ids import DIGEST_SIZE, short
 from swarm.net.security import certificates
 from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
 from swarm.net.security.ciphers import order_ciphers
@@ -80,6 +80,12 @@ class Credentials(NamedTuple):
     def fingerprint(self) -> bytes:
         """Name of the key of the mesh that these credentials belong to; holders of either role know it."""
         return _fingerprint(public_bytes(certificates.public_key_of(self.authority)))
+
+    @property
+    def digest_key(self) -> bytes:
+        """For `swarm.formats.keyed_digests`; it is the same for all who have this key of the mesh."""
+        authority_key = public_bytes(certificates.public_key_of(self.authority))
+        return blake2b(authority_key, digest_size=DIGEST_SIZE, person=b"swarm digests").digest()
 
     def server_context(self) -> KeyContext:
         """Return a context that accepts all protocols, from holders of a certificate of this mesh only."""

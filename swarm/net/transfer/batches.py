@@ -31,6 +31,8 @@ BATCH_PATH: Final = "/batch"
 STORE_PATH: Final = "/store"
 HEADER_OBJECTS: Final = b"x-swarm-objects"
 HEADER_SIZES: Final = b"x-swarm-sizes"
+HEADER_DIGEST: Final = b"x-swarm-digest"
+"""Of the object that is wanted, or of one that is put with a keyed digest; hexadecimal."""
 HEADER_DRAFT: Final = b"x-swarm-draft"
 """In any PUT: its client can send it again, so it is neither synced nor kept across a restart."""
 BATCH_BYTES_MAX: Final = 4 * 1024 * 1024

@@ -63,7 +63,7 @@ def is_object(path: Path, digest: bytes, size: int) -> bool:
         about = path.lstat()
         if not stat.S_ISREG(about.st_mode) or about.st_size != size:
             return False
-        return (size >= NOTED_MIN and _noted_digest(path) == digest) or digest_file(path) == digest
+        return (size >= NOTED_MIN and _noted_digest(path) == digest) or digest_file(path, digest) == digest
     except OSError:
         return False
 

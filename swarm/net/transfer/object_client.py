@@ -18,6 +18,7 @@ from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.exec.ipc.cached_files import BASE_BYTES_MIN
+from swarm.formats.keyed_digests import MARK, has_digest
 from swarm.net.dial import race_tls
 from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.net.security.keys import ALPN_HTTP, Credentials
@@ -159,7 +160,8 @@ class ObjectClient:
             path.unlink(missing_ok=True)
             open_in_store(path, "wb").close()
         elif size < LINKS_MIN or not await self._link(path, digest, size, sources):
-            if size < BASE_BYTES_MIN or not await self._fetch_delta(path, digest, size, sources):
+            may_be_pack = size >= BASE_BYTES_MIN and not digest.startswith(MARK)
+            if not (may_be_pack and await self._fetch_delta(path, digest, size, sources)):
                 is_shared = may_share and sources and size <= OBJECT_BYTES_MAX
                 await (self._fetch_shared if is_shared else self._copy)(path, digest, size, sources)
         self._counts["fetched"] += 1
@@ -205,7 +207,7 @@ class ObjectClient:
         self, path: Path, delta: pack_deltas.Delta, source: Source, bases: Sequence[str] = ()
     ) -> bool:
         """Fetch the new bytes of a delta and make its object; return whether that worked."""
-        file, new = IncomingObject(path, id(path), may_replace=True), bytearray()
+        file, new = IncomingObject(path, id(path), True, bytes.fromhex(delta.digest)), bytearray()
         with contextlib.suppress(TransportError, RemoteProtocolError, OSError), contextlib.ExitStack() as end:
             end.callback(file.abandon)
             for start, count in [gap for gap in delta.gaps() if gap[1]]:
@@ -263,7 +265,7 @@ class ObjectClient:
     ) -> bool:
         """Ask one source after the other for all of it, so that it does not wait behind large objects."""
         for source in sources:
-            file = IncomingObject(path, id(path), may_replace=True)
+            file = IncomingObject(path, id(path), may_replace=True, like=digest)
             try:
                 async with self.request(source, "GET", f"/objects/{path.name}", [ACCEPTS_DEFLATE]) as http:
                     if http.status not in (200, 206):
@@ -271,6 +273,7 @@ class ObjectClient:
                         raise ConnectionLost(f"the holder answers: {message_in_untrusted(told)}")
                     if (http.status, http.size) != (200, size):
                         raise RemoteProtocolError(f"the holder gave {http.size} of {size} bytes")
+                    file.expect(size)
                     await http.receive_body(file.write, size)
                 if file.digest() == digest:
                     file.place()
@@ -336,7 +339,7 @@ class ObjectClient:
         except (ValueError, RemoteProtocolError):
             return {}
         brought = zip(wanted, map(b"".join, parts), strict=True)
-        found = {name: data for name, data in brought if digest_of(data) == wanted[name]}
+        found = {name: data for name, data in brought if has_digest(data, wanted[name])}
         self._counts["fetched"] += len(found)
         return found
 
@@ -367,6 +370,8 @@ class ObjectClient:
         target, headers = f"/objects/{object_path(name)}", [(b"x-swarm-encoding", b"%d" % encoding)]
         span = data if isinstance(data, Span) else Span(data, 0, len(data))
         node, headers = (b"", [address]), headers + _DRAFT * is_draft
+        if digest.startswith(MARK):
+            headers.append((batches.HEADER_DIGEST, digest.hex().encode()))
         if await self._put_delta(node, target, headers, span, digest):
             return
         status, body = await self._put(node, target, headers, [span])
@@ -388,6 +393,8 @@ class ObjectClient:
         Raises:
             ConnectFailed, ConnectionLost: as :meth:`put_object`.
         """
+        if any([item.digest.startswith(MARK) for item in objects]):
+            return False
         listed = [f"{object_path(item.name)}:{len(item.data)}:{item.encoding}" for item in objects]
         headers = [(batches.HEADER_OBJECTS, ",".join(listed).encode())]
         spans = [Span(item.data, 0, len(item.data)) for item in objects]

@@ -11,6 +11,7 @@ indexed objects (`swarm.net.transfer.slices`). For workspaces, see `pack_deltas`
 
 from __future__ import annotations
 
+import binascii
 import os
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
@@ -34,6 +35,7 @@ from swarm.net.streams.http_stream import Exchange, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.transfer import batches, chunk_logs, pack_deltas, slices
+from swarm.net.transfer.batches import HEADER_DIGEST
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -44,7 +46,6 @@ from swarm.net.transfer.block_fetch import (
 from swarm.net.transfer.block_sender import BlockGiver, Wait, pack_if_worth
 from swarm.net.transfer.hard_links import HEADER_FILE, write_place
 from swarm.net.transfer.partial_downloads import Drafts
-from swarm.net.transfer.ranges import HEADER_DIGEST
 from swarm.wire.files import is_block
 from swarm.wire.messages import ENCODINGS
 
@@ -287,7 +288,9 @@ class ObjectServer:
                 headers.append((HEADER_FILE, write_place(self._store / file_name)))
             if wanted := http.headers.get(HEADER_DIGEST):
                 path = str(self._store / file_name)
-                digest = await trio.to_thread.run_sync(slices.digest_of_object, path, file.fileno())
+                digest = await trio.to_thread.run_sync(
+                    slices.digest_of_object, path, file.fileno(), _from_hex(wanted)
+                )
                 if digest.hex().encode() != wanted:
                     raise missing
                 headers.append((HEADER_DIGEST, wanted))
@@ -368,7 +371,8 @@ class ObjectServer:
         is_repair = replica is not None and len(objects) == 1 and is_block(objects[0].name[0])
         on_draft = self._on_draft if batches.HEADER_DRAFT in http.headers else None
         paths = [self._store / object_path(item.name) for item in objects]
-        files = [IncomingObject(path, self._put_count, is_repair) for path in paths]
+        like = _from_hex(replica or http.headers.get(HEADER_DIGEST, b""))
+        files = [IncomingObject(path, self._put_count, is_repair, like) for path in paths]
         self._incoming_bytes += size
         try:
             self._store.mkdir(parents=True, exist_ok=True)
@@ -420,6 +424,10 @@ class ObjectServer:
             - used
             - cache_size(self._store)
         )
+
+
+def _from_hex(header: bytes) -> bytes:
+    return _parsed(binascii.unhexlify, header)
 
 
 def _parsed(parse: Callable[[S], T], text: S) -> T:

@@ -10,13 +10,13 @@ import contextlib
 import io
 import os
 import time
-from hashlib import blake2b
 from pathlib import Path
 from typing import BinaryIO, Final, cast, final
 
 import trio
 
-from swarm.core.ids import DIGEST_SIZE
+from swarm.exec.ipc.spare_files import take_spare
+from swarm.formats.keyed_digests import ObjectHash
 from swarm.net.object_files import open_in_store, open_no_link, seal_file
 from swarm.net.transfer.blocks import BLOCK_COUNT_MAX, Blocks, write_blocks
 
@@ -50,10 +50,13 @@ class Draft:
         self._digest: Final = digest
         self._target: Final = store / file_name
         self._note_path: Final = self.path.with_name(self.path.name + _NOTE_ENDING)
+        is_begun = os.path.lexists(self.path)
+        if not is_begun:
+            take_spare(self.path, size)
         with open_in_store(self.path, "ab") as file:
-            self.here = self._noted() if file.tell() == size else 0
+            self.here = self._noted() if is_begun and file.tell() == size else 0
             file.truncate(size)
-        self._hash = blake2b(digest_size=DIGEST_SIZE)
+        self._hash = ObjectHash(self._digest)
         self._hashed = 0
         self._begun = self.here
         self._is_rewritten = False
@@ -113,7 +116,7 @@ class Draft:
         """Give a whole draft its name in the store; return False when it has another digest than promised."""
         assert self.is_whole(), "only what is whole is published"
         if self._is_rewritten:
-            self._hash, self._hashed = blake2b(digest_size=DIGEST_SIZE), 0
+            self._hash, self._hashed = ObjectHash(self._digest), 0
         self.hash_some()
         if self._hash.digest() != self._digest:
             return False

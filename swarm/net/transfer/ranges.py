@@ -8,16 +8,14 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Sequence
-from typing import Final
 
 from swarm.core.errors import DecodeError, RemoteProtocolError, TransportError
 from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, Address, NodeId, object_path
 from swarm.net.streams.http_stream import ACCEPTS_DEFLATE
+from swarm.net.transfer.batches import HEADER_DIGEST
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.codec import Body, unpack_body_untrusted
 from swarm.wire.executor_frames import RANGE_BYTES_MAX
-
-HEADER_DIGEST: Final = b"x-swarm-digest"
 
 
 async def fetch_range(

@@ -92,7 +92,7 @@ def _index_page(path: str, digest: bytes, page: int, _era: float) -> tuple[bytes
         OSError, DecodeError: the file is gone or damaged, or is the output of another attempt.
     """
     with open_in_store(Path(path)) as file:
-        about, found = os.fstat(file.fileno()), digest_of_object(path, file.fileno())
+        about, found = os.fstat(file.fileno()), digest_of_object(path, file.fileno(), digest)
         file.seek(-COUNT_SIZE, os.SEEK_END)
         last = min(int.from_bytes(file.read(), "little"), (page + 1) * _PAGE_ENTRIES)
         file.seek(-index_size(last), os.SEEK_END)
@@ -102,18 +102,18 @@ def _index_page(path: str, digest: bytes, page: int, _era: float) -> tuple[bytes
     return entries, about.st_size
 
 
-def digest_of_object(path: str, descriptor: int) -> bytes:
-    """Return the digest of an open file of the store; blocks, and raises OSError."""
+def digest_of_object(path: str, descriptor: int, like: bytes) -> bytes:
+    """Return the digest of an open file of the store, as `digest_file` does; blocks, and raises OSError."""
     try:
         return os.getxattr(descriptor, DIGEST_ATTRIBUTE)
     except (OSError, AttributeError):  # it is a copy, or the file system has no attributes
         about = os.fstat(descriptor)
-        return _digest_of_file(path, (about.st_ino, about.st_size, about.st_mtime_ns))
+        return _digest_of_file(path, like, (about.st_ino, about.st_size, about.st_mtime_ns))
 
 
 @functools.lru_cache(4096)
-def _digest_of_file(path: str, _version: tuple[int, int, int]) -> bytes:
-    return digest_file(Path(path))
+def _digest_of_file(path: str, like: bytes, _version: tuple[int, int, int]) -> bytes:
+    return digest_file(Path(path), like)
 
 
 @final

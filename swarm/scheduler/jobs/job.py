@@ -70,6 +70,7 @@ from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import REUSED, Completion, Failure, Output
 from swarm.wire.job_part import (
     COMMANDS,
+    DIGEST_KEY,
     HOME,
     KEYS,
     KEYS_MAX,
@@ -125,6 +126,7 @@ class Job:
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
+        digest_key: the `DIGEST_KEY` in it, b"" for none.
         items: done and in all, as its client has reported them to this leader; -1 where unknown.
         scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
         next_checkpoint, next_checkpoint_part: a newer one that waits for parts.
@@ -228,6 +230,7 @@ class Job:
         self.work_count = 0
         self.depth = 0
         self.meta: dict[str, object] = {}
+        self.digest_key = b""
         self.outlook: Final = Outlook()
         self.scope: Scope | None = None
         self.next_checkpoint: Checkpoint | None = None
@@ -611,6 +614,8 @@ class Job:
         self.is_in_order = meta.get("in_order") is True
         self.has_numbered_steps = meta.get(STEPS) is True
         self.has_steps = self.has_numbered_steps or meta.get(COMMANDS) is True
+        digest_key = meta.get(DIGEST_KEY)
+        self.digest_key = digest_key if isinstance(digest_key, bytes) else b""
         self.life = life_of(meta)
         self.caller = caller_of(meta)
         self.script_attempt = attempt_of(meta)

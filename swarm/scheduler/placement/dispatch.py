@@ -69,6 +69,7 @@ from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
     KIND_PROGRAM,
+    KIND_PYTHON,
     KIND_SCRIPT,
     OBJECT_GIVE,
     OBJECT_WANTED,
@@ -130,6 +131,7 @@ class Dispatcher:
         self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self._can_all_copy = True
+        self._old_nodes: set[NodeId] = set()  # below level 10
         self.shares: Final = Shares(config, self.estimates)
         self.batching: Final = self.shares.batching
         self.locality: Final = Locality(config.bandwidth_bytes_s)
@@ -154,6 +156,7 @@ class Dispatcher:
         else:
             worker.update(facts)
         worker.set_pace(self.estimates.pace(node))
+        self._note_level(worker)
         if worker.copies_nothing == self._can_all_copy:
             self._can_all_copy = not any([other.copies_nothing for other in self._listed])
         self._fitting = {}
@@ -163,12 +166,20 @@ class Dispatcher:
         """Take the level that a report shows: gossip leaves it out beside very long tags."""
         if level > worker.level:
             worker.level, self._fitting = level, {}
+            self._note_level(worker)
+
+    def _note_level(self, worker: Worker) -> None:
+        if worker.level < LEVEL_0_10:
+            self._old_nodes.add(worker.node)
+        else:
+            self._old_nodes.discard(worker.node)
 
     def remove_worker(self, node: NodeId) -> Worker | None:
         """Forget a node."""
         self._fitting = {}
         for orders in (self._assign, self._bring, self._cancel, self._release):
             orders.pop(node, None)
+        self._old_nodes.discard(node)
         self.planner.fetcher.orders.pop(node, None)
         self.planner.transfers.forget_node(node, self.now)
         self._listed = [worker for worker in self._listed if worker.node != node]
@@ -539,7 +550,7 @@ class Dispatcher:
         stack: InputRef | None = None
         layers: list[int] | None = None
         if job.has_layers:
-            job.layers.is_flat |= any([other.level < LEVEL_0_10 for other in self._listed])
+            job.layers.is_flat |= bool(self._old_nodes)
             if not job.has_layers_for(task):
                 return
             stack, layers = job.layers.for_order(job.tasks, task, worker.node)
@@ -569,6 +580,7 @@ class Dispatcher:
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
         order.is_intermediate = self._is_intermediate(job, task)
+        order.digest_key = digest_key = self._digest_key(job, task)
         if job.has_numbered_steps or stack is not None:
             leave_layers_remote(job, task, worker, order)
         if job.home and job.has_commands():
@@ -577,12 +589,20 @@ class Dispatcher:
         if _carries_data(order) and weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
-            row = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers).to_wire()
+            order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
+            order.digest_key = digest_key
+            row = order.to_wire()
         if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
             refer_to_payload(row, task.part, order.payload)
         self._assign.setdefault(worker.node, []).append(row)
         if job.is_attached and worker.node in job.home:
             self._own.setdefault(worker.node, {})[job.job] = True
+
+    def _digest_key(self, job: Job, task: Task) -> bytes:
+        """Return none where nodes are not trusted, since all know the key, or cannot check its digests."""
+        if task.spec.kind != KIND_PYTHON or task.spec.signature or job.has_validation or self._old_nodes:
+            return b""
+        return job.digest_key
 
     def _is_intermediate(self, job: Job, task: Task) -> bool:
         """Return whether only tasks need a task's result, and can fetch it from its node.

@@ -216,7 +216,8 @@ class FakeTransport:
     def __init__(self, mesh: FakeMesh, found: Sequence[str] = ()) -> None:
         self.mesh = mesh
         self.found = found
-        self.objects = self.reach = self
+        self.objects = self.reach = self.credentials = self
+        self.digest_key = b""
         self.known_nodes = None
         self.own_node: list[Address] = []
         self.dialled: list[str] = []

@@ -22,6 +22,7 @@ class FakeOwner:
         self.wakes = 0
         self.environment = b""
         self.signing_key = None
+        self.digest_key = b""
         self.shows_output = False
         self.fetched: list[tuple[int, int]] = []
         self.wanted: list[ClientJob] = []

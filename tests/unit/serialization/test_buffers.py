@@ -10,9 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarm.serialization.buffers import ALIGNMENT, BUFFER_SIZE_MIN, load_views, write_with_digest
+from swarm.serialization.buffers import ALIGNMENT, BUFFER_SIZE_MIN, load_views
 from swarm.serialization.serialize import dump_pieces, dump_value, load_value, load_value_file
-from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
 
 
@@ -29,8 +28,7 @@ class Table:
 
 def stored(path: Path, value: object) -> tuple[Path, int]:
     pieces, encoding, _ = dump_pieces(value, "the value")
-    with path.open("wb") as file:
-        assert write_with_digest(file, pieces) == digest_of(b"".join(pieces))
+    path.write_bytes(b"".join(pieces))
     return path, encoding
 
 

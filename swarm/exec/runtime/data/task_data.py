@@ -11,15 +11,23 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any, NoReturn
 
-from swarm.core.ids import DIGEST_ATTRIBUTE, DIGEST_SIZE, OBJECT_MODE
+from swarm.core.ids import DIGEST_ATTRIBUTE, KEYED_HEAD_SIZE, OBJECT_MODE
+from swarm.exec.ipc.spare_files import take_spare
 from swarm.exec.isolation.usage import folder_bytes
 from swarm.exec.runtime.data.store_room import make_room
 from swarm.exec.runtime.failures import AttemptFailed, failure_of, missing_object, node_failure
-from swarm.serialization.buffers import Piece, write_with_digest
+from swarm.formats.keyed_digests import MARK, SIZE_MIN, ObjectHash, head_for
+from swarm.serialization.buffers import Piece
 from swarm.serialization.folders.directories import pack_directory
 from swarm.serialization.serialize import load_value, load_value_file
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+from swarm.wire.messages import (
+    ENCODING_BUFFERS,
+    ENCODING_DIRECTORY,
+    ENCODING_PICKLE,
+    ENCODING_RAW,
+    INLINE_SIZE_MAX,
+)
 from swarm.workspace.paths import OWN_USE, open_own
 
 _WRITE_SIZE = 1024 * 1024
@@ -94,11 +102,15 @@ class TaskInput:
 
 
 class OutputWriter:
-    """Makes outputs of one attempt: inline up to `INLINE_SIZE_MAX` in all, others as files in the store."""
+    """Makes outputs of one attempt: inline up to `INLINE_SIZE_MAX` in all, others as files in the store.
 
-    __slots__ = ("_inline_room", "_staying", "_stem", "_store")
+    With a `digest_key`, large pickles get the digests of `swarm.formats.keyed_digests`.
+    """
 
-    def __init__(self, store: Path, stem: str) -> None:
+    __slots__ = ("_digest_key", "_inline_room", "_staying", "_stem", "_store")
+
+    def __init__(self, store: Path, stem: str, digest_key: bytes = b"") -> None:
+        self._digest_key = digest_key
         self._store = store
         self._stem = stem
         self._inline_room = INLINE_SIZE_MAX
@@ -131,21 +143,28 @@ class OutputWriter:
             self._inline_room -= size
             data = b"".join(pieces)
             return Output(digest_of(data), size, encoding, data)
+        digest = ObjectHash()
+        if self._digest_key and size >= SIZE_MIN and encoding in (ENCODING_PICKLE, ENCODING_BUFFERS):
+            digest = ObjectHash(MARK)
+            pieces = [head_for(self._digest_key), *pieces]
+            size += KEYED_HEAD_SIZE
         temporary = self.temporary_path(index)
         try:
             make_room(self._store, size)
-            with open(temporary, "wb", opener=open_own) as file:
-                digest = write_with_digest(file, pieces)
-            self._publish(temporary, index, digest)
+            take_spare(temporary, size, OWN_USE)
+            with os.fdopen(open_own(temporary, os.O_WRONLY | os.O_CREAT), "wb") as file:
+                for piece in pieces:
+                    digest.update(piece)
+                    file.write(piece)
+                file.truncate()  # an earlier attempt may have left more
+            self._publish(temporary, index, digest.digest())
         except OSError as error:
             self._give_up(temporary, error)
-        return Output(digest, size, encoding, None)
+        return Output(digest.digest(), size, encoding, None)
 
     def keep_stream(self, index: int, encoding: int, pieces: Iterable[Piece], is_stored: bool) -> Output:
         """Do what :meth:`keep` does, with bytes that are still being made; `is_stored`: never inline."""
-        from hashlib import blake2b
-
-        temporary, digest = self.temporary_path(index), blake2b(digest_size=DIGEST_SIZE)
+        temporary, digest = self.temporary_path(index), ObjectHash()
         gathered, size = bytearray(), 0
 
         def write(piece: Piece | bytearray, is_last: bool = False) -> None:
@@ -260,9 +279,7 @@ def _move_with_digest(source: Path, target: Path, stays: bool = False) -> bytes:
 
     One that `stays`, a link, or one of several names, is copied.
     """
-    from hashlib import blake2b
-
-    digest = blake2b(digest_size=DIGEST_SIZE)
+    digest = ObjectHash()
     is_movable = not stays and not source.is_symlink() and source.stat().st_nlink == 1
     if is_movable:
         try:

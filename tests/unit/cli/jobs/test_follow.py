@@ -14,7 +14,9 @@ from swarm.core.ids import JOB_ID_SIZE, short
 
 @pytest.mark.parametrize("is_accepted", [True, False])
 def test_a_job_that_the_mesh_has_is_named(is_accepted, capsys):
-    owner = SimpleNamespace(environment=b"", shows_output=False, signing_key=None, wake=lambda: None)
+    owner = SimpleNamespace(
+        environment=b"", shows_output=False, signing_key=None, digest_key=b"", wake=lambda: None
+    )
     job = ClientJob(bytes(JOB_ID_SIZE), {}, owner)
     follower = Follower(job, print)
     if is_accepted:

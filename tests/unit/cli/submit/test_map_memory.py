@@ -29,7 +29,12 @@ PAGE_TASKS = 50
 
 def empty_job():
     owner = SimpleNamespace(
-        environment=b"", shows_output=False, signing_key=None, wake=lambda: None, node_name=bytes.hex
+        environment=b"",
+        shows_output=False,
+        signing_key=None,
+        digest_key=b"",
+        wake=lambda: None,
+        node_name=bytes.hex,
     )
     job = new_job(owner, "", is_session=False)
     job.builder.mesh_level, job.builder.memory_free = lambda: LEVEL, lambda: 64_000

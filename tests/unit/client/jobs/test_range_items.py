@@ -20,7 +20,14 @@ from swarm.wire.ranges import STOP_APART, STOP_END, STOP_STALLED, RangeReport
 
 
 def new_array():
-    mesh = Mock(environment=b"", following=None, shell_settings=None, signing_key=None, wake=lambda: None)
+    mesh = Mock(
+        environment=b"",
+        following=None,
+        shell_settings=None,
+        signing_key=None,
+        digest_key=b"",
+        wake=lambda: None,
+    )
     mesh._own_folder = None
     mesh.in_session = lambda _function: None
     job = ClientJob(bytes(10), {"session": True}, mesh)
