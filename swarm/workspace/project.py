@@ -331,19 +331,19 @@ class Workspace:
             before = self.entries()
             if not any([name in before for name in names]):
                 return False
-            usable = (AHEAD,) if self.is_detached else (AHEAD, ON_DEMAND)
             known = {name: before.get(name) for name in names}
             lacking = [
-                name for name, one in known.items() if not one or (one.size and one.state not in usable)
+                name
+                for name, one in known.items()
+                if not one or (one.size and one.state not in (AHEAD, ON_DEMAND))
             ]
             if lacking:
                 entries = before.copy()
                 self._secrets = {name: top for name, top in self._secrets.items() if name not in names}
                 self._added.update({name: self.root / name for name in lacking})
                 self._amend(entries, (), lacking)
-                for name in [one for one in lacking if entries.get(one, Entry(0)).size]:
-                    self._put_ahead(name, entries)
                 self._entries = entries
+            self._entries = self.version_with(names)
             return True
 
     def version_with(self, names: Iterable[str], version: dict[str, Entry] | None = None) -> dict[str, Entry]:

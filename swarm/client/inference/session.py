@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import importlib
-import json
 import os
 import sys
 import threading
@@ -28,10 +27,11 @@ from swarm.client.specs.sent_code import sources_of
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
-from swarm.exec.ipc.environment import IMPORT_FOLDERS_VARIABLE, described
+from swarm.exec.ipc.environment import described
 from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
 from swarm.serialization.modules.needed_modules import OPTIONAL
+from swarm.wire.levels import LEVEL_0_10
 
 if TYPE_CHECKING:
     from swarm.client.inference.imported import Imported
@@ -74,6 +74,7 @@ class SessionPackages:
         self._lock = threading.Lock()
         self._needs: set[str] = set()
         self._modules: dict[Path, tuple[object, Data]] = {}
+        self._with_modules: dict[tuple[bytes, ...], bytes] = {}
         self._complete: dict[bytes, bytes] = {}
         self._last: dict[bytes, bytes] = {}
         self._locks: dict[object, Lock | None] = {}
@@ -86,9 +87,14 @@ class SessionPackages:
 
     def with_modules(self, environment: bytes) -> bytes:
         """Return an environment with the own modules that have been found."""
-        return environments.extended(
-            environment, [data for _, data in list(self._modules.values())], b"", self
-        )
+        archives = {path: data for path, (_, data) in list(self._modules.items())}
+        key = (environment, *[data.key for data in archives.values()])
+        if (found := self._with_modules.get(key)) is None:
+            from swarm.client.inference.import_folders import with_own_modules  # it loads zipfile
+
+            is_new_mesh = self._session.mesh_level >= LEVEL_0_10
+            found = self._with_modules[key] = with_own_modules(environment, archives, is_new_mesh, self)
+        return found
 
     def module_keys(self) -> list[bytes]:
         """Return what changes with those modules."""
@@ -161,6 +167,7 @@ class SessionPackages:
         edited = [path for path, (stamp, _) in self._modules.items() if _stamp_of(path) != stamp]
         for path in edited:
             del self._modules[path]
+            self._with_modules = {}
         return has_new_nodes or bool(edited)
 
     def _completed(
@@ -174,7 +181,6 @@ class SessionPackages:
         lines = _lines_of(environment)
         if not (needs or lines or header_lines(source, script)):
             return environment
-        from swarm.client.inference.import_folders import import_folders
         from swarm.client.packages.declared import declarations, falls_back
         from swarm.packages.installed import installed_here
         from swarm.packages.plugins import unused_plugins
@@ -202,10 +208,6 @@ class SessionPackages:
         self.named_locks.update(_lines_of(found) if lines else [])
         told = {PLUGINS_VARIABLE: plugins, NODE_MODULES_VARIABLE: [] if lines else sorted(imported.elsewhere)}
         variables = {name: " ".join(modules) for name, modules in told.items() if modules}
-        if folders := import_folders(
-            environment, {path: one.data for path, (_, one) in self._modules.items()}
-        ):
-            variables[IMPORT_FOLDERS_VARIABLE] = json.dumps(folders)
         return environments.with_variables(found, variables, self) if variables else found
 
     def _imported(
@@ -216,7 +218,9 @@ class SessionPackages:
 
         tried = set(self._modules)
         while True:
-            found = Imported(needs, {**sources_of(self.with_modules(environment)), **files}, installed)
+            archives = [data for _, data in self._modules.values()]
+            sources = sources_of(environments.extended(environment, archives, b"", self))
+            found = Imported(needs, {**sources, **files}, installed)
             if found.own <= tried:
                 return found
             for path in sorted(found.own - tried):

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JobId
+from swarm.exec.ipc import own_files
 from swarm.exec.ipc.node_requests import SCRATCH_VARIABLE, is_stop_announced
 from swarm.exec.ipc.variables import ATTEMPT_VARIABLE, NODE_ID_VARIABLE
 from swarm.exec.runtime.this_task import this_task
@@ -118,9 +119,11 @@ def caller() -> dict[str, object]:
 
 
 def script_folder() -> str:
-    """Return where the script of this process is."""
+    """Return the folder that names of files leave out: the workspace, else that of this process's script."""
     file = getattr(sys.modules["__main__"], "__file__", None)
-    return str(Path(file).absolute().parent if isinstance(file, str) else Path.cwd())
+    folder = Path(file).absolute().parent if isinstance(file, str) else Path.cwd()
+    root = os.environ.get(own_files.FOLDER_VARIABLE)
+    return root if root and folder.is_relative_to(root) else str(folder)
 
 
 def script_attempt() -> dict[str, object]:

@@ -23,6 +23,7 @@ from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.console.stderr import say
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
+from swarm.client.jobs.reruns import script_folder
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
@@ -166,7 +167,8 @@ class GraphReuse:
         forced = self._forced()
         if job.builder.signer is None:  # a signature covers the tasks' environments
             skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
-            variable = f"{module_version(ANY_MODULE)} {self._parent}:{skeletons} {_SCRIPT.name}"
+            name = str(_SCRIPT).removeprefix(f"{script_folder()}/") if self._parent else _SCRIPT.name
+            variable = f"{module_version(ANY_MODULE)} {self._parent}:{skeletons} {name}"
             job.builder.describe_client(functools.partial(_with_records, variable))
         with _lock:
             earlier = self._earlier_runs()

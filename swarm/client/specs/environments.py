@@ -42,6 +42,7 @@ from swarm.core.machines import TRANSFERS_TAG
 from swarm.exec.ipc.environment import (
     COLLECT_WHEELS,
     COLLECTOR_RETRIES,
+    IMPORT_FOLDERS_VARIABLE,
     INHERITED_VARIABLE,
     LOCKED,
     NEEDS_VARIABLE,
@@ -176,7 +177,8 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
     from swarm.client.packages.requirements import are_installed  # most work names no requirements
 
     lock = inherited_lock(entered) if is_locked(outer.requirements) and are_installed(lines) else b""
-    told = {name: text for name, text in outer.variables.items() if name in catalog.VARIABLES}
+    passed = (*catalog.VARIABLES, IMPORT_FOLDERS_VARIABLE)
+    told = {name: text for name, text in outer.variables.items() if name in passed}
     environment = with_variables(environment, told, holder) if told else environment
     return extended(environment, modules, lock, holder, catalog.CATALOG_VARIABLE in told)
 

@@ -37,6 +37,7 @@ class Executor:
         untraced: in a function's thread, calls something so that the watcher does not take it for the task's.
         ticket: admits the attempt to its client's desk; b"" if no client waits for it.
         is_retiring: whether it ends after the attempt.
+        has_late_source: whether it has fetched a module of an editable install, whose edits no record shows.
         guest_home: where a function finds the login to the mesh that runs it.
         restarts: how often the standalone process that it runs had started before; 0 after hibernation.
     """
@@ -52,6 +53,7 @@ class Executor:
         self.untraced: Callable[..., Any] = operator.call
         self.ticket = b""
         self.is_retiring = False
+        self.has_late_source = False
         self.guest_home: Path | None = None
         self.restarts = 0
 

@@ -204,21 +204,16 @@ class ExecutorEnvironment:
             self.tree.update(files[0], files[-1], is_nested)
 
     def _use_tree(self, tree: TaskTree) -> None:
-        """Let tasks import from the tree. It may have any names, so the standard library comes before it."""
+        """Let tasks import from the tree."""
         from swarm.exec.runtime.folders.client_paths import order_listings  # as `TaskTree`
 
         importable = [*self.project]
         self.project.insert(0, tree.folder)
         if tree.header.is_importable:
             _put_first("PYTHONPATH", [tree.folder])
-        places = [str(path) for path in (tree.folder, *importable)]
-        others = [place for place in sys.path if place not in places]
-        library = [place for place in others if place.startswith(_LIBRARY) and "-packages" not in place]
-        rest = [place for place in others if place not in library]
-        if tree.header.is_importable:
-            sys.path[:] = [*library, *places, *rest]
+            _put_behind_library([tree.folder, *importable])
         elif not (tree.header.is_live and tree.header.why_partial):  # listing that counts as a miss
-            sys.path.append(places[0])
+            sys.path.append(str(tree.folder))
         unload_shadowed([tree.folder] * tree.header.is_importable)
         serialize.take_as_installed(tree.folder)
         self.folder = entered.tree = tree
@@ -276,9 +271,8 @@ class ExecutorEnvironment:
                 serialize.take_as_installed(path)
         if self.tree is not None:
             self._use_tree(self.tree)
-        if self.folder.has_files and description.modules and IMPORT_FOLDERS_VARIABLE in description.variables:
-            first = str(importable[-len(description.modules)])
-            self._import_from(self.project[0], description.variables[IMPORT_FOLDERS_VARIABLE], first)
+        if self.folder.has_files and IMPORT_FOLDERS_VARIABLE in description.variables:
+            self._import_from(self.project[0], description.variables[IMPORT_FOLDERS_VARIABLE])
         if self.tree is not None:
             self.tree.use_client_paths()
             self.project.insert(0, self.tree.seen_folder)
@@ -288,21 +282,29 @@ class ExecutorEnvironment:
         """Open its archive. That of an earlier job may have left the store."""
         return self._archives[0].open()
 
-    def _import_from(self, root: Path, names: str, module: str) -> None:
-        """Put folders of the project before the modules."""
+    def _import_from(self, root: Path, names: str) -> None:
+        """Put folders of the project before the modules and packages."""
         import json  # most executors need none
 
-        folders = [str(root / one) for one in json.loads(names)]
-        os.environ["PYTHONPATH"] = os.environ["PYTHONPATH"].replace(
-            module, os.pathsep.join([*folders, module])
-        )
-        if self.tree is None or self.tree.header.is_importable:
-            at = sys.path.index(module)
-            sys.path[at:at] = folders
+        is_importable = self.tree is None or self.tree.header.is_importable
+        first = [root] if is_importable else []
+        folders = list(dict.fromkeys([*first, *[root / name for name in json.loads(names)]]))
+        _put_first("PYTHONPATH", folders)
+        if self.tree is None or is_importable or not self.tree.header.why_partial:  # as in `_use_tree`
+            _put_behind_library(folders)
+            unload_shadowed(folders)
 
 
 def _contents(inputs: list[TaskInput]) -> list[object]:
     return [one.data or one.file for one in inputs]
+
+
+def _put_behind_library(folders: list[Path]) -> None:
+    """Move folders to the front of `sys.path`. They may have any names, so they follow the library."""
+    places = list(map(str, folders))
+    others = [place for place in sys.path if place not in places]
+    library = [place for place in others if place.startswith(_LIBRARY) and "-packages" not in place]
+    sys.path[:] = [*library, *places, *[place for place in others if place not in library]]
 
 
 def _put_first(variable: str, folders: list[Path]) -> None:

@@ -41,7 +41,7 @@ def updated(tmp_path, *edits):
     for old, new in edits:
         text = text.replace(old, new)
     (tmp_path / "dag.py").write_text(text)
-    update_modules([module], lambda _line: None)
+    update_modules([module], str, lambda _line: None)
     return module
 
 

@@ -13,6 +13,7 @@ import tempfile
 import traceback
 import weakref
 from collections.abc import Callable, Iterator
+from importlib.machinery import PathFinder
 from pathlib import Path
 from types import ModuleType, TracebackType
 from typing import TYPE_CHECKING, Any, Final, final
@@ -94,12 +95,14 @@ class LocalTask:
         modules = set(sys.modules)
         sys.modules.update({name: self._modules[name] for name in self._modules.keys() - modules})
         sys.path[:0] = map(str, self._scratch.import_path)
+        sys.meta_path.insert(sys.meta_path.index(PathFinder), self._scratch.real_paths)
         os.environ.update(self._scratch.variables)
         try:
             with contextlib.chdir(self.folder):
                 yield
         finally:
             sys.path[:] = path
+            sys.meta_path.remove(self._scratch.real_paths)
             os.environ.clear()
             os.environ.update(environment)
             # A notebook must not find them when it imports its own.
@@ -139,7 +142,9 @@ class LocalTask:
         if script is not None and not _file_of(script):
             raise SwarmError("the function was not defined in a file; in Python, pass it as function=")
         own = [module for module in namespaces.modules.values() if not _is_library(_file_of(module))]
-        update_modules([module for module in (*own, *imported) if _file_of(module)], say)
+        update_modules(
+            [module for module in (*own, *imported) if _file_of(module)], self._scratch.real_paths.shown, say
+        )
 
     def _input(self, which: serialize.InputId, parts: list[object]) -> object:
         inputs = self._scratch.inputs

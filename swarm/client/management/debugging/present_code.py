@@ -10,7 +10,7 @@ import ast
 import gc
 import linecache
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from importlib.util import decode_source
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
@@ -22,13 +22,13 @@ from swarm.core.errors import SwarmError
 _CONSTANT_TYPES: Final = (bool, int, float, complex, str, bytes, tuple, type(None))
 
 
-def update_modules(modules: list[ModuleType], say: Say) -> None:
-    """Update the functions and constants of loaded modules.
+def update_modules(modules: list[ModuleType], shown: Callable[[str], str], say: Say) -> None:
+    """Update the functions and constants of loaded modules; `shown` gives the real path of a file.
 
     Raises:
         SwarmError: a file cannot be read or compiled, or no longer has one of the functions.
     """
-    sources = [_PresentSource(module, say) for module in modules]
+    sources = [_PresentSource(module, shown, say) for module in modules]
     assignments = Counter([name for source in sources for name in source.assigned])
     for source in sources:
         source.apply(assignments)
@@ -42,10 +42,10 @@ class _PresentSource:
         assigned: the variable or attribute of each assignment in it.
     """
 
-    def __init__(self, module: ModuleType, say: Say) -> None:
+    def __init__(self, module: ModuleType, shown: Callable[[str], str], say: Say) -> None:
         self._variables: Final = vars(module)
         self._say: Final = say
-        self._file: Final[str] = self._variables["__file__"]
+        self._file: Final[str] = shown(self._variables["__file__"])
         try:
             tree = ast.parse(decode_source(Path(self._file).read_bytes()), self._file)
             whole = compile(tree, self._file, "exec", dont_inherit=True)

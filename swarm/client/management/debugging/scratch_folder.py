@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import itertools
+import json
 import os
 import shutil
 import stat
 from pathlib import Path
 from typing import NamedTuple
 
+from swarm.client.management.debugging.real_paths import RealPaths
 from swarm.client.management.debugging.stored_task import ANNOUNCED_BYTES, StoredTask
 from swarm.client.management.queries import Say
-from swarm.exec.ipc.environment import attached, described
+from swarm.exec.ipc.environment import IMPORT_FOLDERS_VARIABLE, attached, described
 from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import TaskInput
@@ -35,6 +37,7 @@ class ScratchFolder(NamedTuple):
         variables: of its environment.
         relocation: from absolute paths of the submitted folder to this one; None without a workspace.
         inputs: the task's own.
+        real_paths: of its modules.
     """
 
     path: Path
@@ -42,6 +45,7 @@ class ScratchFolder(NamedTuple):
     variables: dict[str, str]
     relocation: Relocation | None
     inputs: list[TaskInput]
+    real_paths: RealPaths
 
 
 def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> ScratchFolder:
@@ -57,6 +61,7 @@ def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> Sc
     folder = root / "folder"
     folder.mkdir()
     relocation = None
+    real_paths = RealPaths(folder, folder)
     if description.workspace:
         later = None
         if files := attached(task.environment).files:
@@ -71,6 +76,7 @@ def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> Sc
         layout = manifest.header.layout
         sources = [layout.top.rstrip("/")] if layout.top else manifest.header.roots.splitlines()
         relocation = Relocation(sources, str(folder)) if any(sources) else None
+        real_paths = RealPaths(folder, Path(sources[0]) if any(sources) else folder)
         folder /= layout.project
     own_count = len(inputs) - description.archive_count()
     archives = iter(inputs[own_count:])
@@ -84,8 +90,11 @@ def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> Sc
     variables = {
         name: value for name, value in description.variables.items() if not name.startswith("SWARM_")
     }
-    import_path = [folder, Path.cwd() if is_updated else modules]
-    return ScratchFolder(folder, import_path, variables, relocation, unpack_members(inputs[:own_count]))
+    inner = json.loads(description.variables.get(IMPORT_FOLDERS_VARIABLE, "[]"))
+    import_path = [folder, *[folder / name for name in inner], Path.cwd() if is_updated else modules]
+    return ScratchFolder(
+        folder, import_path, variables, relocation, unpack_members(inputs[:own_count]), real_paths
+    )
 
 
 def _copy_workspace(manifest: Manifest, pack: Pack | None, tree: Path, say: Say) -> None:

@@ -13,6 +13,7 @@ from typing import Any, Final, final
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.calls.child_processes import call_namespaces
 from swarm.exec.runtime.client_requests import ask_client
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, full_disk_explained
 from swarm.exec.runtime.packages.import_hook import (
     ARRIVED,
@@ -186,6 +187,7 @@ class LateImports:
             with full_disk_explained():
                 if is_module and name in self._settings["editable"]:
                     self.is_tied |= self._is_own_request  # the user may edit it
+                    current.has_late_source = True
                     archives = self._ask(MODULE_TOPIC, [name], f"module {name}")
                     return "+" + os.pathsep.join(map(str, self._wheels.unpacked(archives)))
                 if wanted := sorted({*names} - self._arrived() - self._kept.keys()):

@@ -218,6 +218,8 @@ class CallRecords:
         for link in [name for name, entry in inherited.items() if entry[:1] == LINK]:
             if any([is_within(name, link.decode(errors="surrogatepass")) for name in record.versions]):
                 record = record._replace(obstacle="they follow a link that a task has made")
+        if current.has_late_source:
+            record = record._replace(obstacle="they import an editable package that no `import` names")
         packed = record._replace(
             inherited=inherited,
             packages=None if record.uses_packages else dict.fromkeys(self._missing, "") | self._installed,
