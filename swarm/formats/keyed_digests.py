@@ -7,12 +7,14 @@ object can check it, also after the mesh has changed its keys. Any other object 
 
 from __future__ import annotations
 
+import functools
 from hashlib import blake2b
-from typing import Final, final
-
-from cryptography.hazmat.primitives.poly1305 import Poly1305
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.core.ids import DIGEST_SIZE, KEYED_HEAD_SIZE, KEYED_HEAD_START
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.poly1305 import Poly1305
 
 MARK: Final = b"\xf1p13"
 SIZE_MIN: Final = 128 * 1024
@@ -21,7 +23,14 @@ _KEY_SIZE: Final = 32
 _POP: Final = b"0"
 """That code of `pickle`, which the daemon does not load."""
 
-Poly1305(bytes(_KEY_SIZE)).finalize()  # some versions import more at the first use, which a task would see
+
+@functools.cache
+def load_poly1305() -> type[Poly1305]:
+    """Import it. An executor does so before it enters an environment, which may have another version."""
+    from cryptography.hazmat.primitives.poly1305 import Poly1305
+
+    Poly1305(bytes(_KEY_SIZE)).finalize()  # some versions import more at the first use
+    return Poly1305
 
 
 def head_for(secret: bytes) -> bytes:
@@ -62,7 +71,7 @@ class ObjectHash:
         self._head += start
         self._head_left -= len(start)
         if not self._head_left and self._head.startswith(KEYED_HEAD_START):
-            self._mac = Poly1305(self._head[len(KEYED_HEAD_START) :][:_KEY_SIZE])
+            self._mac = load_poly1305()(self._head[len(KEYED_HEAD_START) :][:_KEY_SIZE])
         return data[len(start) :]
 
     def digest(self) -> bytes:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -196,10 +196,12 @@ RESERVED: Final = 2048 * MIB
 libraries with their buffers, of which they use little. What is used the watchdog sees."""
 
 
-def memory_in_use() -> tuple[int, int]:
+def memory_in_use(opener: Callable[[str, int], int] | None = None) -> tuple[int, int]:
     """Return the private writable memory of this process, mapped and resident, in bytes."""
     try:
-        with io.FileIO("/proc/self/statm") as file:  # a third of the system calls of a text file
+        with io.FileIO(
+            "/proc/self/statm", opener=opener
+        ) as file:  # a third of the system calls of a text file
             pages = [int(word) for word in file.read(256).split()]
         return pages[5] * resource.getpagesize(), (pages[1] - pages[2]) * resource.getpagesize()
     except (OSError, ValueError, IndexError):

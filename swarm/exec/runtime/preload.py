@@ -20,7 +20,7 @@ from typing import Final
 from swarm.serialization import serialize
 
 MODULES: Final = ("swarm.client.mesh", "swarm.processes")
-_WORKSPACES: Final = ("swarm.exec.runtime.folders.task_tree",)
+_WORKSPACES: Final = ("swarm.exec.runtime.folders.task_tree", "cryptography.hazmat.primitives.poly1305")
 _POOLS: Final = (
     *_WORKSPACES,
     *("swarm.pools.worker.task", "swarm.exec.runtime.packages.virtual", "swarm.workspace.confinement"),

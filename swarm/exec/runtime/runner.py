@@ -56,6 +56,7 @@ from swarm.exec.runtime.teller import Teller
 from swarm.exec.runtime.templates.handover import Offer, handover
 from swarm.exec.runtime.this_task import show_units
 from swarm.exec.runtime.unfinished.stopping import stoppable
+from swarm.formats.keyed_digests import load_poly1305
 from swarm.wire.executor_frames import (
     DECLINED,
     DONE,
@@ -159,7 +160,7 @@ class Runner:
             from swarm.exec.runtime.checks.verification import Verifier  # few nodes need it
 
             self._verify = Verifier(trusted.split()).verify
-        note_preloaded("cryptography")  # by `swarm.formats.keyed_digests`
+        note_preloaded("cryptography")  # by that, or for digests
         note_preloaded("_cffi_backend")
 
     def serve(self) -> None:
@@ -190,9 +191,10 @@ class Runner:
         leftovers = self._leftovers
         if self._has_high_peak or leftovers.lacks_descriptors():
             return True
-        if time.monotonic() >= leftovers.due:
+        is_due = time.monotonic() >= leftovers.due
+        if is_due:
             self._outbox.flush()  # no result waits for the measuring
-        elif not attempt.disk_bytes:
+        if not attempt.disk_bytes and (not is_due or leftovers.is_known_to_fit()):
             return False
         return self._folder.untraced(leftovers.is_too_much, attempt.disk_bytes)
 
@@ -379,6 +381,7 @@ class Runner:
         inputs = self._verified_inputs(attempt) if attempt.inputs or self._verify else []
         layers = _take_layers(inputs) if inputs and inputs[-1].encoding in OF_STACKS else []
         if attempt.environment:
+            load_poly1305()
             inputs = self._environment.enter(attempt, inputs)
             self._folder = self._environment.folder
             self._folder.calls.is_entered = False

@@ -15,6 +15,8 @@ from typing import Final, final
 
 from swarm.exec.isolation.limits import Fence, memory_in_use
 from swarm.exec.isolation.usage import descendants_of, folder_bytes, own_bytes, process_tree
+from swarm.exec.runtime.workspace.locked_opens import unheard
+from swarm.workspace.paths import open_own
 
 MEASURE_INTERVAL_S: Final = 0.01
 """Tiny tasks share one measurement: in so short a time they cannot leave much."""
@@ -70,23 +72,35 @@ class Leftovers:
         """Return what the temporary files take on disk."""
         return folder_bytes(self._temporary)
 
+    def is_known_to_fit(self) -> bool:
+        """Do the cheap part of :meth:`is_too_much`, which no tracer stops; False if the rest is needed."""
+        now = time.monotonic()
+        if now >= self._count_due:
+            return False
+        self.due = now + MEASURE_INTERVAL_S
+        faults = resource.getrusage(resource.RUSAGE_SELF)[6:8]
+        if faults != self._faults:  # memory grows only by those
+            self._faults = faults
+            self.own_bytes = unheard(memory_in_use, open_own)[1]
+        return not 0 < self._fence.limits.memory_bytes < self._kept_bytes()
+
+    def _kept_bytes(self) -> int:
+        return self.own_bytes + self.children_bytes - self._fresh_bytes
+
     def is_too_much(self, disk_bytes: int) -> bool:
         """Measure; return whether more memory is kept than the node gives, or more files than a task has.
 
         Args:
             disk_bytes: what the task that just ended had asked for, 0 for nothing.
         """
-        now, limits, written = time.monotonic(), self._fence.limits, 0
+        now = time.monotonic()
+        start = time.thread_time()
+        self.measure_memory()
+        written = self.temporary_bytes()
         self.due = now + MEASURE_INTERVAL_S
-        if disk_bytes or now >= self._count_due:
-            start = time.thread_time()
-            self.measure_memory()
-            written = self.temporary_bytes()
-            self._count_due = now + _SHARE_MAX * (time.thread_time() - start)
-        elif (faults := resource.getrusage(resource.RUSAGE_SELF)[6:8]) != self._faults:
-            # Memory grows only by page faults, and in a workspace each open is slow.
-            self.own_bytes, self._faults = memory_in_use()[1], faults
-        kept = self.own_bytes + self.children_bytes - self._fresh_bytes
+        self._count_due = now + _SHARE_MAX * (time.thread_time() - start)
+        limits = self._fence.limits
+        kept = self._kept_bytes()
         if 0 < limits.memory_bytes < kept:  # what it shares with children that it forked counts once
             kept = own_bytes(process_tree(os.getpid()))
         is_over = 0 < limits.memory_bytes < kept or 0 < (disk_bytes or limits.disk_bytes) < written

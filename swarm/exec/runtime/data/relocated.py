@@ -22,6 +22,9 @@ class Relocations:
 
 
 paths: Final = Relocations()
+_REMEMBERED_MAX: Final = 1024
+_without_paths: Final = set[tuple["Relocation", bytes]]()
+"""The digests of stored inputs that have been searched in vain. A loop has the same in each round."""
 
 
 def given_text(text: str) -> str:
@@ -33,15 +36,29 @@ def given_call(inward: Relocation, payload: bytes, inputs: list[TaskInput]) -> b
     """Return the payload of a call as the task is to get it, and change its inputs likewise."""
     for given in inputs:
         if type(given) is TaskInput and given.encoding in (ENCODING_PICKLE, ENCODING_BUFFERS):
-            with given.open() as file:
-                data = given.data or mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
-            if given.encoding == ENCODING_BUFFERS:
-                pickled, views = load_views(memoryview(data))
-                if inward.is_in(bytes(pickled)):
-                    given.data = b"".join(_with_buffers(inward.pickled(bytes(pickled)), views))
-            elif inward.is_in(data):
-                given.data = inward.pickled(bytes(data))
+            if given.data is not None:
+                _relocate(inward, given, given.data)
+            elif (inward, given.digest) not in _without_paths:
+                _relocate_file(inward, given)
     return inward.pickled(payload)
+
+
+def _relocate_file(inward: Relocation, given: TaskInput) -> None:
+    with given.open() as file:
+        _relocate(inward, given, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
+    if len(_without_paths) >= _REMEMBERED_MAX:
+        _without_paths.clear()
+    if given.data is None:
+        _without_paths.add((inward, given.digest))
+
+
+def _relocate(inward: Relocation, given: TaskInput, data: bytes | mmap.mmap) -> None:
+    if given.encoding == ENCODING_BUFFERS:
+        pickled, views = load_views(memoryview(data))
+        if inward.is_in(bytes(pickled)):
+            given.data = b"".join(_with_buffers(inward.pickled(bytes(pickled)), views))
+    elif inward.is_in(data):
+        given.data = inward.pickled(bytes(data))
 
 
 def returned(outward: Relocation, encoding: int, pieces: Sequence[Piece]) -> Sequence[Piece]:
