@@ -19,7 +19,7 @@ from sims.mesh.stream import Arrival
 from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
 from swarm.core.errors import ConfigError
-from swarm.core.ids import Address, ObjectName
+from swarm.core.ids import Address, NodeId, ObjectName
 from swarm.core.rng import Rng
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.gossip.table.interning import Interner
@@ -160,6 +160,13 @@ class Cluster(Loop):
         host = self.hosts[index]
         assert host.node is not None, f"host {index} is down"
         host.node.update_facts(facts, host.now(self.engine.now))
+        self._pump(host)
+
+    def shut_out(self, index: int, removed: list[NodeId]) -> None:
+        """Tell a running node which devices its keyring holds for removed."""
+        host = self.hosts[index]
+        assert host.node is not None, f"host {index} is down"
+        host.node.shut_out(removed, host.now(self.engine.now))
         self._pump(host)
 
     def clone(self, source: int, target: int) -> None:

@@ -144,6 +144,9 @@ class ScriptedNode:
     def update_facts(self, changes: dict[str, object], now: float) -> None:
         self.calls.append(("update_facts", changes, now))
 
+    def shut_out(self, removed: list[NodeId], now: float) -> None:
+        pass
+
     def greet(self, places: Sequence[Address], now: float) -> None:
         self.calls.append(("greet", places, now))
 

@@ -1,6 +1,7 @@
 """A mesh of keyrings under a virtual clock: who hears whom follows from their keys, cuts and sleep.
 
-A node hears another when both are awake on one side of the cut and it opens what the other one seals with.
+A node hears another when both are awake on one side of the cut and it opens what the other one seals with,
+unless it knows the other to be removed.
 Who was heard within `SILENCE_S` is there, all others are gone: that is what a failure detector makes of it.
 A restart forgets them all. Streams work under any key that both have. K1 and K2 of `sims.keys.trial` are
 checked throughout.
@@ -42,8 +43,7 @@ class Host:
 
     def __init__(self, mesh: KeyringMesh, release: RingMaker | None, mesh_file: tuple[bytes, int]) -> None:
         self.number = len(mesh.hosts)
-        self.node_id = self.number.to_bytes(2, "big") * 8
-        self.address: Address = (f"host{self.number}", 7117)
+        self.node_id, self.address = mesh.identity_of(self.number)
         self.mesh = mesh
         self.release = release
         self.side = 0
@@ -194,6 +194,10 @@ class KeyringMesh:
         self.hosts.append(host)
         return host
 
+    def identity_of(self, number: int) -> tuple[NodeId, Address]:
+        """Return the id and the address of a host."""
+        return number.to_bytes(2, "big") * 8, (f"host{number}", 7117)
+
     def invite_again(self, number: int, inviter: int) -> None:
         """Start a host anew with the key of another."""
         host = self.hosts[number]
@@ -223,9 +227,10 @@ class KeyringMesh:
                 for other, seal in awake:
                     if other is host or other.side != host.side:
                         continue
-                    if seal in opens:
+                    is_shut_out = host.release is None and host.ring.devices.is_removed(other.node_id)
+                    if seal in opens and not is_shut_out:
                         host.heard_at[other.number] = self.now
-                    elif seal in returning:
+                    elif seal in opens + returning:
                         host.ring.on_hint(other.node_id[:8], other.address, seal, self.now)
             for host, _ in awake:
                 host.step()

@@ -272,7 +272,7 @@ class Carrier(Streams):
                 wait_s = STALL_LIMIT_S if is_kept else self.network.config.connect_timeout_s
             else:
                 wait_s = self._round_trip_s(host, holder)
-                if holder.node is not None:
+                if holder.node is not None and host.node_id not in holder.refused:
                     fetch.step = _ANSWERED
                     if not is_kept:
                         wait_s += self._opening_s(host, holder)

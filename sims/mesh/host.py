@@ -62,6 +62,7 @@ class Host:
         fetches: objects that are being copied here.
         fetch_queue: wishes for copies that wait for their turn.
         givers: hosts -> when the last copy from them ended; their connections are kept for a while.
+        refused: the devices to which its daemon gives no object.
         deadline: true time of the wake-up that is scheduled, infinity for none.
         store: objects on disk: name -> (digest, size).
         kept: names of those that a client has put there, or that were synced; they survive a restart.
@@ -121,6 +122,7 @@ class Host:
         self.fetches = 0
         self.fetch_queue: list[FetchObject | GatherSlices] = []
         self.givers: dict[int, float] = {}
+        self.refused: set[NodeId] = set()
         self.deadline = NEVER
         self.store: dict[ObjectName, tuple[bytes, int]] = {}
         self.kept: dict[ObjectName, int] = {}

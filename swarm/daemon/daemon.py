@@ -30,7 +30,7 @@ import trio
 
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.hosts import address_for_others, is_numeric
-from swarm.core.ids import Address, short
+from swarm.core.ids import Address, NodeId, short
 from swarm.daemon import housekeeping
 from swarm.daemon.api.operations import Operations, ready_fields
 from swarm.daemon.api.server import LocalApi, Operation
@@ -240,6 +240,8 @@ class Daemon:
         by_name |= self._control.by_name()
         served = (self.links, self.sessions, self.object_server, parts.keys.serve, self.channels)
         self.server = Server(parts.sockets, credentials, *served, self._control.serve)
+        self.server.may_serve = parts.keys.may_serve
+        parts.keys.on_removed = self._shut_out
         doorkeeper = Doorkeeper(parts.settings.limits, self.pool.server_pid)
         self.api = LocalApi(parts.home, driver, by_name, self._about, doorkeeper)
         self.world = self._make_world()
@@ -448,6 +450,7 @@ class Daemon:
         seeds = [address for address in parts.seeds() if is_numeric(address[0])]
         parts.inputs.attach(parts.driver, parts.kept, parts.keys, self.admission)
         parts.driver.start(seeds)  # before the first turn, in which the node would not know the time yet
+        parts.keys.tell_removed()
         await nursery.start(self._drive)
         for service in (self.services, self.seeker, parts.keeper):
             await nursery.start(service.run)
@@ -568,6 +571,10 @@ class Daemon:
         if not self._assembly.options.temporary:
             await self._assembly.results.keep_all()
         self._assembly.log.event("daemon_stopped", {"pid": os.getpid()})
+
+    def _shut_out(self, removed: list[NodeId]) -> None:
+        self._assembly.driver.shut_out(removed)
+        self.server.close_unwelcome()
 
     def _newcomers_invitation(self) -> Invitation:
         """Return the invitation for a new node, with addresses that it can try.

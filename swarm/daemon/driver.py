@@ -313,6 +313,10 @@ class Driver:
         """See `Node.greet`."""
         self._feed(self._node.greet, list(places))
 
+    def shut_out(self, removed: list[NodeId]) -> None:
+        """See `Node.shut_out`."""
+        self._feed(self._node.shut_out, removed)
+
     def persist(self, write: Write) -> None:
         """Write a row of the daemon's own with the next batch: soon, and synced, when it is durable."""
         self._add_to_batch(write)

@@ -128,18 +128,15 @@ class Inputs:
             if error.reason == _OLD and self._keys is not None:
                 self._keys.on_old_datagram(error.sender, source, error.fingerprint)
             return error.reason
-        if not payload:
-            self._on_beacon(datagram, source)
+        sender, fingerprint = self._sealer.origin_of(datagram)
+        # A member with a newer key looks for those who seal with this one, or a removed device is back.
+        if not payload or (self._keys is not None and sender in self._keys.removed_prefixes):
+            if self._keys is not None:
+                self._keys.on_old_datagram(sender, source, fingerprint)
             return _BEACON
         if self._driver is not None:
             self._driver.receive_packet(payload, source)
         return ""
-
-    def _on_beacon(self, datagram: bytes, source: Address) -> None:
-        """Take that a member with a newer key is there and looks for those who still seal with this one."""
-        if self._keys is not None:
-            sender, fingerprint = self._sealer.origin_of(datagram)
-            self._keys.on_old_datagram(sender, source, fingerprint)
 
     def _meet_foreign(self, datagram: bytes, source: Address) -> None:
         if self._hearing.note_foreign(datagram, source[0]):

@@ -207,6 +207,12 @@ class Gossip:
             if self._is_running() and is_address(place[0], place[1]):
                 self._discovery.greet(place)
 
+    def shut_out(self, removed: list[NodeId], now: float) -> None:
+        """Take which devices are removed from the mesh now; none of them is a member, whatever others say."""
+        self._advance(now)
+        self._membership.shut_out(removed, now)
+        self._settle(now)
+
     def wake(self, now: float) -> None:
         """Go on after a gap in which this node heard and said nothing (the host slept).
 
@@ -329,6 +335,10 @@ class Gossip:
     def statistics(self) -> dict[str, int]:
         """Return counters since the start, and present sizes."""
         return sizes(self._context, self._membership, self._detector)
+
+    def is_removed(self, node_id: NodeId) -> bool:
+        """Return whether a device is among those of :meth:`shut_out`."""
+        return node_id in self._membership.removed
 
     def pace(self) -> float:
         """Return by what factor congestion stretches intervals and timeouts; 1 in a healthy mesh."""

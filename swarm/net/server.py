@@ -13,7 +13,7 @@ import resource
 import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -61,11 +61,20 @@ _COUNTERS: Final = (
 )
 
 
+class _Caller(NamedTuple):
+    """Who is at the other end of a stream, and the fingerprint of the key that it has come under."""
+
+    identity: bytes
+    host: str
+    key: bytes
+
+
 class Server:
     """Accepts connections and hands them to whom they are for.
 
     Attributes:
         is_aside: the node's disk has failed, so only /control is served.
+        may_serve: takes the identity and host of a caller under an open key, and the key's fingerprint.
     """
 
     def __init__(
@@ -94,11 +103,12 @@ class Server:
         self._sockets: Final = sockets
         self._ring: Final = ring_of(credentials)
         self._ring.listen(self._close_under)
-        self._scopes: Final[dict[trio.CancelScope, bytes]] = {}
+        self._scopes: Final[dict[trio.CancelScope, _Caller]] = {}
         self._keys: Final = keys
         self._channels: Final = channels
         self._control: Final = control
         self.is_aside = False
+        self.may_serve: Callable[[bytes, str, bytes], bool] = lambda *_caller: True
         self._links: Final = links
         self._sessions: Final = sessions
         self._objects: Final = objects
@@ -127,6 +137,12 @@ class Server:
         """Return counts since the start, and how many connections are open."""
         return {**self._counts, "connections": self._connections}
 
+    def close_unwelcome(self) -> None:
+        """End the sessions, channels and transfers of those whom `may_serve` refuses by now."""
+        for scope, caller in self._scopes.items():
+            if not self.may_serve(*caller):
+                scope.cancel()
+
     async def _accept(self, listener: trio.socket.SocketType, nursery: trio.Nursery) -> None:
         while True:
             try:
@@ -152,17 +168,18 @@ class Server:
             if not await self._handshake(stream, handshake):
                 return
             role, identity = peer_identity(stream.tls)
+            caller = _Caller(identity, host, key_of(stream.tls).fingerprint)
             if stream.tls.selected_alpn_protocol() == ALPN_SWARM:
-                await self._serve_websocket(stream, host, role, identity)
+                await self._serve_websocket(stream, role, caller)
             elif self.is_aside:
                 return
-            elif not key_of(stream.tls).is_open:
+            elif not self._is_open(stream, caller):
                 self._counts["old_key"] += 1
             elif stream.tls.selected_alpn_protocol() == ALPN_CHANNEL and self._channels is not None:
-                with self._closable(stream):
+                with self._closable(caller):
                     await self._channels().serve(stream, role, identity)
             else:
-                with self._closable(stream):
+                with self._closable(caller):
                     await self._objects.serve(stream)
         except RemoteProtocolError:
             self._counts["bad_certificate"] += 1
@@ -184,7 +201,7 @@ class Server:
             self._handshakes.leave(handshake)
         return False
 
-    async def _serve_websocket(self, stream: TlsStream, host: str, role: str, identity: bytes) -> None:
+    async def _serve_websocket(self, stream: TlsStream, role: str, caller: _Caller) -> None:
         size_max = MESSAGE_SIZE_MAX if key_of(stream.tls).is_open else KEYS_SIZE_MAX
         try:
             with trio.fail_after(UPGRADE_TIMEOUT_S):
@@ -192,15 +209,16 @@ class Server:
         except (RemoteProtocolError, trio.TooSlowError):
             self._counts["bad_upgrade"] += 1
             return
-        if upgrade.path == "/control" and self._control is not None and key_of(stream.tls).is_open:
-            with self._closable(stream):
-                await self._control(await upgrade.accept(), role, host)
+        if upgrade.path == "/control" and self._control is not None and self._is_open(stream, caller):
+            # Not closed early: its one request may be the removal, whose answer has the new key.
+            await self._control(await upgrade.accept(), role, caller.host)
         elif self.is_aside:
             await upgrade.refuse(503, "this node is out of service; `swarm doctor --on NAME` says why")
         else:
-            await self._route(stream, upgrade, role, identity)
+            await self._route(stream, upgrade, role, caller)
 
-    async def _route(self, stream: TlsStream, upgrade: Upgrade, role: str, identity: bytes) -> None:
+    async def _route(self, stream: TlsStream, upgrade: Upgrade, role: str, caller: _Caller) -> None:
+        identity = caller.identity
         is_other_node = role == ROLE_NODE and identity != self._ring.identity
         if upgrade.path in ("/peer", "/keys") and not is_other_node:
             self._counts["wrong_role"] += 1
@@ -208,7 +226,7 @@ class Server:
         elif upgrade.path == "/keys" and self._keys is not None:
             websocket = await upgrade.accept()
             await self._keys(websocket, identity)
-        elif not key_of(stream.tls).is_open:
+        elif not self._is_open(stream, caller):
             self._counts["old_key"] += 1
             await upgrade.refuse(
                 403, "the mesh has a new key: ask for a new invitation (`swarm invite` on a node)"
@@ -218,17 +236,20 @@ class Server:
             await self._links.serve(websocket, identity, upgrade.boot)
         elif upgrade.path == "/client":
             websocket = await upgrade.accept()
-            with self._closable(stream):
+            with self._closable(caller):
                 await self._sessions.serve(websocket, role, identity)
         else:
             self._counts["wrong_path"] += 1
             await upgrade.refuse(404, "a node has WebSockets at /peer, /keys, /client and /control only")
 
+    def _is_open(self, stream: TlsStream, caller: _Caller) -> bool:
+        return key_of(stream.tls).is_open and self.may_serve(*caller)
+
     @contextmanager
-    def _closable(self, stream: TlsStream) -> Iterator[None]:
+    def _closable(self, caller: _Caller) -> Iterator[None]:
         """Let what happens on a stream end when its key does not open any more."""
         scope = trio.CancelScope()
-        self._scopes[scope] = key_of(stream.tls).fingerprint
+        self._scopes[scope] = caller
         try:
             with scope:
                 yield
@@ -236,6 +257,6 @@ class Server:
             del self._scopes[scope]
 
     def _close_under(self, fingerprint: bytes) -> None:
-        for scope, key in self._scopes.items():
-            if key == fingerprint:
+        for scope, caller in self._scopes.items():
+            if caller.key == fingerprint:
                 scope.cancel()

@@ -14,6 +14,7 @@ Invariants besides those of the parts:
 N1 Routing ends: a batch causes a bounded number of rounds.
 N2 A node gives orders only while it leads.
 N3 Time never goes back.
+N4 A node takes no frame of a device that it knows to be removed, and sends it no message and no object.
 """
 
 from __future__ import annotations
@@ -377,6 +378,12 @@ class Node:
         self._advance(now)
         self.gossip.greet(places, now)
 
+    def shut_out(self, removed: list[NodeId], now: float) -> None:
+        """Take which devices are removed from the mesh now. They may still have a key that opens."""
+        self._advance(now)
+        self.gossip.shut_out(removed, now)
+        self._members_changed = True
+
     # Clients
 
     def on_client_opened(self, session: int, role: str, now: float) -> None:
@@ -709,6 +716,8 @@ class Node:
             sources = [(node, self.gossip.addresses_of(node)) for node, _ in effect.sources]
             self._out.extend(self._brought.claims.add(effect.name))
             self._out.append(RepairBlock(effect.name, effect.size, effect.starts, sources))
+        elif isinstance(effect, PushObject) and self.gossip.is_removed(effect.target):
+            self._answer_order(OBJECT_PUSHED, [*effect.name, effect.target, False])
         elif isinstance(effect, PushObject):
             places = self.gossip.addresses_of(effect.target)
             self._out.append(PushObject(effect.name, effect.digest, effect.target, places))
@@ -726,7 +735,7 @@ class Node:
             self.counts["orders_late"] += 1
         elif peer == self._me:
             self._inbox.append((kind, body))
-        else:
+        elif not self.gossip.is_removed(peer):
             self._out.append(self._router.message_to(peer, kind, body, self._now))
 
     def _deliver(self, sender: NodeId, kind: int, body: list[object], ballot: Ballot) -> None:

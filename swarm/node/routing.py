@@ -78,15 +78,17 @@ class Router:
         self._tell_at = math.inf
 
     def decode_untrusted(self, payload: bytes) -> Frame | None:
-        """Return the frame in what a peer sent; what is none is counted."""
+        """Return the frame in what a peer sent, unless a removed device made it; what is none is counted."""
         try:
             # A hello goes to everybody: it begins as an array of six whose first item is its kind.
             if self._interner is not None and payload[:2] == _HELLO_HEAD:
-                return self._interner.frame(payload)
-            return unpack_frame_untrusted(payload)
+                frame = self._interner.frame(payload)
+            else:
+                frame = unpack_frame_untrusted(payload)
         except DecodeError:
             self.counts["malformed"] += 1
             return None
+        return None if self.gossip.is_removed(frame.stamp.sender) else frame
 
     def pack(self, kind: int, body: list[object]) -> bytes:
         """Return a frame with this node's stamp."""
@@ -114,7 +116,7 @@ class Router:
         payload = self.pack(kind, body)
         if self.relays.detours and kind >= RECORD_STORE:
             way = self.relays.way(peer, now)
-            if way != peer:
+            if way != peer and not self.gossip.is_removed(way):
                 payload = self.pack(RELAY, [peer, payload])
                 return SendMessage(way, self.gossip.addresses_of(way), payload)
         return SendMessage(peer, self.gossip.addresses_of(peer), payload)

@@ -36,6 +36,13 @@ assert sum(future.result(timeout=120) for future in futures) == sum(n * n for n 
 print("right")
 """
 
+ASKS = """
+import json, sys
+from swarm.client.connection.locate import find_reach
+from swarm.client.control import ask_daemon
+ask_daemon(find_reach("", sys.argv[1]), json.loads(sys.argv[2]), "key_list", {})
+"""
+
 # Seals under an old key in the name of a member, as somebody does who has the old secret but no node key.
 FORGED = """
 import json, os, socket, sys
@@ -192,6 +199,29 @@ def test_who_is_thrown_out_stays_out(lab: Lab) -> None:
     assert a.count("keys", "refused") >= before
     wait_for(lambda: agreed_leader([a, b]), what="a mesh of two")
     assert primary(a) == primary(b) == said["fingerprint"]
+
+
+def test_the_old_key_serves_no_client_on_a_removed_device(lab: Lab) -> None:
+    old = Old(lab, "a", "b", "lost")
+    a, b, lost = old.nodes
+    (row,) = [row for row in a.ask("nodes", {"absent": True}) if row["name"] == "a"]
+    words = [sys.executable, "-c", ASKS, old.invitation, json.dumps(row)]
+    finished_well(lost.host.spawn(*words))
+    a.ask("key_rotate", {"without": ["lost"]})
+    assert (a.ask("key_list")["rotating"], a.ask("status")["members"]["dead"]) == (True, 1)
+    code, _, errors = finished(lost.host.spawn(*words))
+    assert (code, "new key" in errors) == (1, True), errors
+    assert finished_well(b.host.swarm("jobs", "--json", "--home", str(b.home.root)))
+
+
+@needs_lab("nft")
+def test_who_cannot_be_dialled_can_be_invited_again(lab: Lab) -> None:
+    a, hidden = Old(lab, "a", "hidden").nodes
+    hidden.kill()
+    lab.hosts[1].hide()
+    rotate(a, "--without", "hidden")
+    hidden.join(a.ask("invite")["invitation"])
+    wait_for(lambda: agreed_leader([a, hidden]), 90.0, "its readmission")
 
 
 def test_the_holder_of_the_old_secret_changes_nothing(lab: Lab) -> None:

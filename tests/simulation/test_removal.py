@@ -1,4 +1,4 @@
-"""A removed device stays out (K1 to K3 of `sims.keys.trial`), also beside the keyring of release 0.8.0."""
+"""A removed device stays out (K1 to K7 of `sims.keys`), also beside the keyring of release 0.8.0."""
 
 import importlib
 import sys
@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from sims.keys import nodes
 from sims.keys.mesh import KeyringMesh
 from sims.keys.trial import run_trial
 from swarm.gossip.keyring import effects
@@ -64,6 +65,35 @@ def test_a_removed_device_stays_out(earlier):
 @pytest.mark.slow
 def test_a_removed_device_stays_out_in_a_thousand_trials(earlier):
     assert failures(range(1000), earlier) == {}
+
+
+def test_a_removed_node_gets_nothing_new():
+    assert nodes.failures(range(5)) == {}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_a_removed_node_gets_nothing_new_in_a_thousand_trials():
+    assert nodes.failures(range(1000)) == {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("part", "broken"), [("tell_node", {"K4", "K6"}), ("tell_server", {"K5"})])
+def test_the_invariants_notice_a_part_that_is_not_told(monkeypatch, part, broken):
+    monkeypatch.setattr(nodes.NodeMesh, part, lambda *_: None)
+    assert {text[:2] for text in nodes.failures(range(30)).values()} == broken
+
+
+def test_a_key_that_a_removed_device_has_serves_only_members_and_their_clients():
+    mesh = KeyringMesh(3)
+    owner, member, lost = mesh.hosts
+    old, new, client = owner.seals(), mesh.rotate(0, 2), b"c" * 16
+    assert old in owner.opens()
+    serves = owner.ring.may_serve
+    assert [serves(member.node_id, old, False), serves(client, old, True), serves(client, new, False)] == [
+        True
+    ] * 3
+    assert [serves(lost.node_id, old, True), serves(client, old, False)] == [False] * 2
 
 
 def test_the_trials_notice_a_key_that_is_not_replaced(monkeypatch):

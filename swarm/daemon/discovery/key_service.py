@@ -21,7 +21,7 @@ from swarm.core.rng import Rng
 from swarm.daemon.discovery.device_rows import device_rows, with_absent
 from swarm.gossip.keyring.config import KeyringConfig
 from swarm.gossip.keyring.core import Keyring
-from swarm.gossip.keyring.devices import PRESENT
+from swarm.gossip.keyring.devices import PREFIX_SIZE, PRESENT
 from swarm.gossip.keyring.effects import ExchangeKeys, KeepRing, SendBeacon, UseKeys
 from swarm.gossip.keyring.keys import SECRET_SIZE
 from swarm.gossip.table.members import Member
@@ -29,6 +29,7 @@ from swarm.home.clock import SystemClock
 from swarm.home.directory import Home
 from swarm.home.logs import Log
 from swarm.home.mesh_file import keep_mesh, read_ring, write_ring
+from swarm.home.rain_registry import is_loopback
 from swarm.net.dial import DialError, race_tls, upgrade_stream
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import Invitation
@@ -56,6 +57,10 @@ class KeyService:
         invitation: of the mesh, with the secret of this start.
         sealer: is told which keys to use.
         log: gets every change.
+
+    Attributes:
+        on_removed: is told all removed devices whenever those change, before any new key is used.
+        removed_prefixes: how their ids begin, as datagrams name their senders.
     """
 
     def __init__(self, home: Home, key: NodeKey, invitation: Invitation, sealer: Sealer, log: Log) -> None:
@@ -73,6 +78,8 @@ class KeyService:
         self._nursery: trio.Nursery | None = None
         self._members: Callable[[], list[Member]] = list
         self._udp: UdpEndpoint | None = None
+        self.on_removed: Callable[[list[NodeId]], object] = len
+        self.removed_prefixes: set[bytes] = set()
         self.invitation: Invitation = invitation
         self.ring: Final = Keyring(
             key.node_id,
@@ -143,8 +150,24 @@ class KeyService:
             await websocket.aclose()
         self._wake.set()
 
+    def may_serve(self, peer: NodeId, host: str, fingerprint: bytes) -> bool:
+        """Return whether somebody at `host`, who has come under an open key, gets objects or a session."""
+        if self.ring.may_serve(peer, fingerprint, is_at_member=False):
+            return True
+        present = [member for member in self._members() if member.state in PRESENT]
+        hosts = {address[0].partition("%")[0] for member in present for address in member.addresses}
+        is_at_member = host.partition("%")[0] in hosts or is_loopback(host)
+        return self.ring.may_serve(peer, fingerprint, is_at_member)
+
+    def tell_removed(self) -> None:
+        """Call `on_removed` if the removed devices have changed."""
+        removed = self.ring.devices.removed()
+        if (prefixes := {node_id[:PREFIX_SIZE] for node_id in removed}) != self.removed_prefixes:
+            self.removed_prefixes = prefixes
+            self.on_removed(removed)
+
     def on_old_datagram(self, sender: bytes, source: Address, fingerprint: bytes) -> None:
-        """Take that a genuine datagram under an old key came, or an empty one under any."""
+        """Take that a genuine datagram under an old key came, an empty one, or one of a removed device."""
         self.ring.on_hint(sender, source, fingerprint, self._clock.now())
         self._wake.set()
 
@@ -237,6 +260,7 @@ class KeyService:
         The ring believes that it is done, so it is, also when who caused it is cancelled: a node that never
         went over to the key that it says it has would be heard by nobody.
         """
+        self.tell_removed()
         async with self._lock:
             with trio.CancelScope(shield=True):
                 await self._perform_all()
@@ -300,7 +324,7 @@ class KeyService:
 
     async def _exchange(self, effect: ExchangeKeys) -> None:
         contexts = self.tls.dial_contexts(ALPN_SWARM, effect.via)
-        stream, peer = await race_tls(effect.addresses, contexts, effect.peer)
+        stream, peer = await race_tls(effect.addresses, contexts, effect.peer or None)
         websocket, _ = await upgrade_stream(stream, "/keys")
         try:
             via = websocket.key_fingerprint
@@ -310,6 +334,7 @@ class KeyService:
             await websocket.aclose()
         if not answer or not self.ring.receive_untrusted(peer, via, answer, self._clock.now()):
             self.ring.on_exchange_failed(peer)
+        self.tell_removed()
 
     def _ask_to_dial(self, effect: ExchangeKeys) -> None:
         """Send a beacon to a member that could not be dialled: one behind a translator can dial this node.

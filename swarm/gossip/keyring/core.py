@@ -29,7 +29,8 @@ Trust follows the list of devices (`swarm.gossip.keyring.devices`). A rotation c
 later key excludes them too. A key that was made without knowing of a removal, beyond a cut or by a release
 before 0.9, may be in the removed device's hands. A node that knows of both never opens that key, and at once
 rotates again. So a removed device can have the newest key only from a new invitation, and is *readmitted*
-when it shows that key and none older.
+when it shows that key and none older; its datagrams are hints. While an old key is still open, the daemon
+keeps a removed device out by its identity (:meth:`Keyring.may_serve`, `swarm.node.Node.shut_out`).
 
 Timers: one tick, every `round_s` while a rotation is under way, else every `beacon_s`; a write of the list
 when it has changed; and after such a change, an exchange with `fanout` members, one every `beacon_s`.
@@ -171,9 +172,6 @@ class Keyring:
         if has_arrival:  # who comes back may know of others
             self._plan_sync()
         self.devices.see(members, now, wall_s)
-        for peer, member in there.items() if self.is_settled else []:
-            if self.devices.is_removed(peer) and self._may_answer(peer, now):  # was it invited again?
-                self._effects.append(ExchangeKeys(peer, member.addresses, self._ring.primary))
         self._advance(now)
 
     def inherit(self, remembered: dict[NodeId, tuple[str, list[Address]]]) -> None:
@@ -188,7 +186,7 @@ class Keyring:
         self._advance(now)
 
     def on_hint(self, prefix: bytes, source: Address, via: bytes, now: float) -> None:
-        """Take that a datagram under an old key came, which proves its sender holds that key.
+        """Take that a datagram came that the node does not take, which proves its sender holds that key.
 
         Args:
             prefix: the first 8 bytes of the sender's id, as far as it says.
@@ -197,7 +195,8 @@ class Keyring:
             now: the time.
         """
         peer = self.devices.named(prefix)
-        if not peer or not self._may_meet(peer, via) or not self._may_answer(peer, now):
+        # A stranger is met under the newest key: a device that was invited again knows nobody yet.
+        if not self._may_meet(peer, via) or not self._may_answer(peer, now):
             self._counts["hints_ignored"] += 1
             return
         self._counts["hints"] += 1
@@ -209,6 +208,17 @@ class Keyring:
             return True
         self._counts["refused"] += 1
         return False
+
+    def may_serve(self, peer: NodeId, via: bytes, is_at_member: bool) -> bool:
+        """Return whether somebody gets objects or a session under an open key.
+
+        Clients make up their identities. So a key that a removed device has serves only the listed devices,
+        and the clients that are at a member's address.
+        """
+        if peer in self.devices.by_id:
+            return not self.devices.is_removed(peer)
+        key = self._ring.find(via)
+        return is_at_member or (key is not None and self._is_safe(key))
 
     def tell(self, peer: NodeId, via: bytes) -> bytes:
         """Return what a member may be told over a stream under the key `via`; b"" when nothing."""

@@ -45,7 +45,7 @@ class ExchangeKeys(NamedTuple):
     """Open a stream to a member, tell it what is known of the keys and take what it knows.
 
     Attributes:
-        peer: who; its certificate must prove it.
+        peer: who; its certificate must prove it. b"" for whoever is there.
         addresses: where to find it.
         via: fingerprint of the key to meet under, b"" for any key that opens.
     """

@@ -7,6 +7,7 @@ States and who moves them::
     suspect -> alive     a higher incarnation, which only the member itself raises
     suspect -> dead      the suspicion's timer, or a rumour
     alive -> dead        a refused port that stayed silent, or a rumour
+    any -> dead          its removal from the mesh, after which no rumour about it counts
     any -> left          the member's own goodbye
     dead, left -> alive  a higher incarnation
 
@@ -67,6 +68,7 @@ class Membership:
         suspicions: one per suspect member.
         is_leaving: we said goodbye; nothing is believed any more.
         is_yielding: our identity belongs to another process; nothing is said any more.
+        removed: the devices that were removed from the mesh.
         touched: members whose view changed in any way, or that were forgotten, since somebody looked.
         was_accused: somebody held an outdated or bad view of us since the flag was last cleared.
     """
@@ -91,6 +93,7 @@ class Membership:
         self.is_leaving = self.is_yielding = False
         self._clones: Final = CloneWatch(context)
         self.touched: dict[NodeId, bool] = {}
+        self.removed: Final[set[NodeId]] = set()
         self.was_accused = False
         self._changes: list[tuple[NodeId, str, str]] = []
         self.round_trips: dict[NodeId, RoundTrip] = {}
@@ -243,6 +246,8 @@ class Membership:
         """Apply one rumour; return whether it changed what we hold."""
         if rumour.node_id == self._context.node_id:
             return self._hear_about_self(rumour, now)
+        if rumour.node_id in self.removed:
+            return False
         entry = self.table.get(rumour.node_id)
         if entry is None:
             return self._meet(rumour, now)
@@ -267,6 +272,13 @@ class Membership:
     def declare_dead(self, node_id: NodeId, now: float) -> None:
         """Declare an alive or suspect member dead."""
         self._accuse(DEAD, node_id, now)
+
+    def shut_out(self, removed: list[NodeId], now: float) -> None:
+        """Hold exactly these devices for removed: they are dead, and stay so."""
+        self.removed.clear()
+        for node_id in removed:
+            self.declare_dead(node_id, now)
+            self.removed.add(node_id)
 
     def _accuse(self, state: int, node_id: NodeId, now: float) -> None:
         entry = self.table.get(node_id)
