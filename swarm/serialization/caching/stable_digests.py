@@ -27,6 +27,7 @@ from typing import Any, Final, final
 
 from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import ByValuePickler, name_class
+from swarm.serialization.caching.bookkeeping import counted_members, counted_state
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT
@@ -179,6 +180,8 @@ class Fingerprints:
         return _counted(vars(module)) if is_copied else None
 
     def _reduced(self, item: Any) -> tuple[Any, ...]:
+        if (counted := counted_state(item)) is not None:
+            return "state", type(item), counted
         if (reduced := self._pickler.reducer_override(item)) is NotImplemented:
             reduce = self._pickler.dispatch_table.get(type(item))
             reduced = reduce(item) if reduce else item.__reduce_ex__(5)
@@ -317,7 +320,7 @@ def _members(kind: Any) -> object:
     """Return what the program has put into a class, without what the standard library makes of that."""
     members, is_enum = dict[str, Any](), issubclass(kind, enum.Enum)
     is_generated = is_enum or not vars(kind).keys().isdisjoint(["__dataclass_fields__", "_field_defaults"])
-    for name, value in vars(kind).items():
+    for name, value in counted_members(kind).items():
         function = getattr(value, "__func__", value)
         if is_generated and name[0] == "_" and type(function) is FunctionType:
             if not _is_own(function) or function.__code__.co_filename.startswith("<"):
