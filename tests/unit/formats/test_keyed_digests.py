@@ -74,5 +74,5 @@ def test_blake2b_may_begin_with_the_mark_by_chance():
 
 
 def test_paths_in_such_a_value_are_still_translated(tmp_path):
-    _, data = stored(tmp_path, ["/home/ada/project/in.csv", LARGE])
-    assert pickle.loads(Relocation(["/home/ada/project"], "/node/p").pickled(data))[0] == "/node/p/in.csv"
+    _, data = stored(tmp_path, ["/srv/project/in.csv", LARGE])
+    assert pickle.loads(Relocation(["/srv/project"], "/node/p").pickled(data))[0] == "/node/p/in.csv"
