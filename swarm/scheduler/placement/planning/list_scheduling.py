@@ -24,6 +24,10 @@ REQUEST_BYTES: Final = 400_000
 """The request for a copy takes as much processor time as so many of its bytes."""
 COPY_WEIGHT: Final = 2.0
 """The cost of a copy is certain, while its gain rests on estimates."""
+SELECTED_SHARE: Final = 0.25
+SELECTION_COPIES: Final = 8.0
+"""A *selection* gives at most that share of its only input. All tasks that need the input take no more
+processor time than so many copies of it."""
 TIE: Final = 1e-6
 """The least charge: of nodes that finish together, the one that moves the least wins."""
 
@@ -101,7 +105,7 @@ class ListScheduler:
 
     def _choose(self, work: Work, ready_s: float) -> Host:
         """Return the best node, by branch and bound: a node is scored only if its bound is low enough."""
-        candidates = self._candidates(work)
+        candidates = self._holders_if_selection(work) or self._candidates(work)
         if len(candidates) == 1:
             return candidates[0]
         self._set_bounds(work, candidates, ready_s)
@@ -125,6 +129,23 @@ class ListScheduler:
             if there_s > start_s or host.copy_s:
                 start_s = host.cores.earliest_s(max(there_s, start_s), run_s, width)
         return start_s + run_s + host.charges_s
+
+    def _holders_if_selection(self, work: Work) -> list[Host]:
+        """Return the nodes that have the input of a selection; none for any other task.
+
+        An idle node would finish one such task sooner, but it has other work by the time the copy pays.
+        """
+        if len(work.inputs) != 1 or len(work.inputs[0].users) < 2:
+            return []
+        item = work.inputs[0]
+        copy_s = 2 * item.size_bytes * self._model.copy_byte_s
+        if len(item.users) * work.duration_s > SELECTION_COPIES * copy_s:
+            return []
+        made_bytes = work.output_bytes + math.fsum([output.size_bytes for output in work.outputs])
+        if made_bytes > SELECTED_SHARE * item.size_bytes:
+            return []
+        holders = [self._model.hosts[number] for number in item.arrivals]
+        return [host for host in holders if self._is_used[host.number] and work.widths[host.number] > 0]
 
     def _candidates(self, work: Work) -> list[Host]:
         near = self._near(work) if self._has_shortlist else None
