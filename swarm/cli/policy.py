@@ -140,12 +140,16 @@ def reload_command(as_json: bool, **where: Any) -> None:
 def _say(node: str, view: dict[str, Any], as_json: bool, is_about_network: bool = False) -> None:
     """Say whether the node computes, or whether it copies objects."""
     names = ("transfers_mode", "transfers_until", "transfers") if is_about_network else _COMPUTING
-    reason = printable(view[names[2]])
     if as_json:
         print_json(dict(zip(_COMPUTING, [view[name] for name in names], strict=True)))
     else:
         activity = "transferring objects" if is_about_network else "computing"
-        click.echo(f"{node} is not {activity}: {reason}" if reason else f"{node} is {activity}")
+        click.echo(computing_text(node, view[names[2]], activity))
+
+
+def computing_text(node: str, reason: str, activity: str = "computing") -> str:
+    """Return whether a node computes, given why it does not."""
+    return f"{node} is not {activity}: {printable(reason)}" if reason else f"{node} is {activity}"
 
 
 def _show(node: str, view: dict[str, Any], as_json: bool) -> None:

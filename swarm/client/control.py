@@ -57,7 +57,10 @@ def ask_daemon(
         body = unpack_body_untrusted(trio.run(exchange, request, timeout_s))
     except (ConnectFailed, LinkLost, trio.TooSlowError) as error:
         reason = str(error) or f"no answer within {timeout_s:g} s"
-        raise ConnectFailed(f"{name} cannot be reached from here ({reason}); see `swarm nodes`") from None
+        doubt = "" if isinstance(error, ConnectFailed) else ", but may still carry out the request"
+        raise ConnectFailed(
+            f"{name} cannot be reached from here ({reason}){doubt}; see `swarm nodes`"
+        ) from None
     code, value = body.take_int(), body.take_any()
     if code:
         raise CallRefused(code, f"{name}: {value}")

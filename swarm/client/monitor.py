@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeAlias, final
+from typing import Any, Final, TypeAlias, final
 
 import trio
 
@@ -26,14 +26,15 @@ Row: TypeAlias = dict[str, Any]
 
 WAIT_S: Final = 0.5
 """How long a look waits for answers; later ones show in the next look."""
-FIRST_WAIT_S: Final = 3.0
 ROWS_PER_S: Final = 200
 """Long lists of jobs are asked for less often, so that they cost the leader no more than short ones."""
 ANSWER_TIMEOUT_S: Final = 15.0
 RETRY_S: Final = 10.0
 """A node that gave no sample is left alone for so long."""
 STALE_S: Final = 4.0
-"""A question that has been open for so long makes the last answer to it stale."""
+"""A question that has had no answer for so long makes the last one stale."""
+FIRST_WAIT_S: Final = STALE_S + 0.1
+"""After a pause the last answers are old, so each is either replaced or known to be stale."""
 ANSWER_SIZE_MAX: Final = 1024 * 1024
 PRESENT: Final = ("alive", "suspect")
 
@@ -41,7 +42,7 @@ _NUMBERS: Final = (
     *("uptime_s", "node_uptime_s", "time", "memory_total", "memory_used", "swap_total", "swap_used"),
     *("load", "temperature", "battery", "slots_free", "stored_bytes"),
 )
-_TEXTS: Final = ("host", "kernel", "version", "reason")
+_TEXTS: Final = ("host", "kernel", "version", "reason", "mode")
 _RATES: Final = ("cpu", "cores", "received_bytes_s", "sent_bytes_s")
 
 
@@ -55,7 +56,8 @@ class MeshView:
         nodes: rows of ``swarm nodes --json``, sorted by name. They also have ``cpu`` and a list ``cores``
             (each 0 to 1), ``memory_total``, ``memory_used``, ``swap_total``, ``swap_used`` (bytes),
             ``received_bytes_s``, ``sent_bytes_s``, ``uptime_s``, ``node_uptime_s``, ``time``, ``host``,
-            ``kernel``, ``version``, ``stored_bytes``, ``is_sampled``, ``takes_tasks`` and ``why_idle`` (""
+            ``kernel``, ``version``, ``stored_bytes``, ``mode`` (as of `swarm pause`), ``is_sampled``,
+            ``takes_tasks`` and ``why_idle`` (""
             while it works). Unknown is None.
         jobs: rows of ``swarm jobs --json``.
         problem: why this view may be out of date, "" when it is not.
@@ -70,18 +72,14 @@ class MeshView:
     incomplete: str = ""
 
 
-class _Question(NamedTuple):
-    asked_at: float
-    ended: trio.Event
-
-
 @final
 class Monitor:
     """Watches a mesh. Call :meth:`look` about once a second; it works in the background only after that."""
 
     def __init__(self, mesh: Mesh) -> None:
         self._mesh = mesh
-        self._open: dict[str, _Question] = {}
+        self._open: dict[str, trio.Event] = {}
+        self._unanswered_since: dict[str, float] = {}
         self._answers: dict[str, list[Row]] = {}
         self._gaps: dict[str, str] = {}
         self._errors: dict[str, SwarmError] = {}
@@ -131,12 +129,14 @@ class Monitor:
             try:
                 with trio.move_on_after(ANSWER_TIMEOUT_S):
                     await ask()
+                    del self._unanswered_since[key]
             finally:
-                self._open.pop(key).ended.set()
+                self._open.pop(key).set()
 
-        self._open[key] = _Question(time.monotonic(), trio.Event())
+        self._open[key] = trio.Event()
+        self._unanswered_since.setdefault(key, time.monotonic())
         trio.lowlevel.spawn_system_task(run)
-        return self._open[key].ended
+        return self._open[key]
 
     async def _call(self, op: str) -> None:
         gaps: dict[str, object] = {}
@@ -171,7 +171,7 @@ class Monitor:
         raise ConnectFailed(f"node {node} is not in the mesh at present")
 
     def _is_stale(self, key: str) -> bool:
-        return key in self._open and time.monotonic() - self._open[key].asked_at > STALE_S
+        return time.monotonic() - self._unanswered_since.get(key, math.inf) > STALE_S
 
     def _view(self) -> MeshView:
         rows, jobs = self._answers.get("nodes", []), self._answers.get("jobs", [])
@@ -189,7 +189,7 @@ class Monitor:
             )
         attached = self._mesh.engine.session.node_name
         if not self._mesh.engine.session.node or self._is_stale("nodes"):
-            attached, problem = "", "no node answers; looking for another"
+            attached, leader, problem = "", "", "no node answers; looking for another"
         elif not leader:
             problem = "the mesh has no leader at present"
         elif self._is_stale("jobs"):

@@ -99,7 +99,7 @@ class Driver:
     Attributes:
         renewal: set when the node asks for a new identity; it says nothing more.
         left: set when the node has said goodbye, after :meth:`leave`.
-        on_member_changed: is called when a member comes or says goodbye.
+        on_member_changed: is called when a member comes or goes.
         on_control: gets what the node sends in `CONTROL_SESSION`.
     """
 
@@ -484,7 +484,9 @@ class Driver:
         self._log.event(notice.event, notice.values)
         if notice.event == TERM_ENDED:
             gc.collect()  # the leader's parts form cycles, and a full pass may be days away
-        elif notice.event in ("member_alive", "member_left") and notice.values["before"] != "suspect":
+        elif notice.event == "member_dead" or (
+            notice.event in ("member_alive", "member_left") and notice.values["before"] != "suspect"
+        ):
             self.on_member_changed()
 
     def _commit_at_once(self) -> None:

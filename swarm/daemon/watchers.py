@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import os
 import time
 from collections import deque
@@ -30,10 +31,30 @@ STORE_PERIOD_S: Final = 10.0
 TASKS_MAX: Final = 200
 STACK_TIMEOUT_S: Final = 10.0
 STACK_PAUSE_S: Final = 0.2
-EVENT_COUNT_MAX: Final = 300
-SHARED_EVENTS: Final = ("member_", "leader_changed", "quarantine", "daemon_ready", "daemon_stopped")
+EVENT_COUNT_MAX: Final = 2000
+SHARED_EVENTS: Final = (
+    "member_",
+    "leader_changed",
+    "quarantine",
+    "daemon_ready",
+    "daemon_stopped",
+    "node_changed",
+)
 """How the names of the events begin that are about the mesh. The rest of the log is for the node's owner."""
-_EVENT_FIELDS: Final = ("time", "event", "member", "name", "before", "leader", "counter", "reason", "node_")
+_EVENT_FIELDS: Final = (
+    "time",
+    "event",
+    "member",
+    "name",
+    "before",
+    "leader",
+    "counter",
+    "reason",
+    "node_",
+    "incarnation_",
+    "change",
+    "by",
+)
 
 
 async def answer_watcher(node: Assembly, pool: ExecutorPool, subject: str) -> object:
@@ -58,7 +79,13 @@ async def answer_watcher(node: Assembly, pool: ExecutorPool, subject: str) -> ob
 def shared_events(log: Path) -> list[dict[str, Any]]:
     """Return the latest events about the mesh, which any client may see; blocks."""
     events = deque(events_in(log, SHARED_EVENTS), EVENT_COUNT_MAX)
-    return [{key: event[key] for key in _EVENT_FIELDS if key in event} for event in events]
+    return [_shared(event) for event in events]
+
+
+def _shared(event: dict[str, Any]) -> dict[str, Any]:
+    is_pause = event.get("change") in ("pause", "resume")  # other arguments are the owner's settings
+    fields = (*_EVENT_FIELDS, "arguments") if is_pause else _EVENT_FIELDS
+    return {key: event[key] for key in fields if key in event}
 
 
 @functools.lru_cache(1)
@@ -68,12 +95,16 @@ def _store_size_in(store: Path, _period: int) -> int:
 
 def _tasks(node: Assembly, pool: ExecutorPool) -> list[dict[str, object]]:
     """Return the attempts on this node, running ones first."""
-    links = pool.running()
+    links, holding = pool.running(), node.node.exec.holding
+    frozen_s = holding.run_times(math.inf) if holding.is_frozen else {}
     rows: list[dict[str, object]] = []
     for run in sorted(node.node.exec.attempts.all(), key=lambda run: run.handle not in links)[:TASKS_MAX]:
         order, link = run.assignment, links.get(run.handle)
         took_s = None if link is None else round(max(0.0, time.time() - link.running()[3]), 3)
         state = "running" if link else "fetching" if run.state is RunState.WAITING else "queued"
+        if run.key() in frozen_s:
+            state = "frozen"
+            took_s = frozen_s[run.key()]
         row = {"job": short(order.job), "task": order.task, "name": order.name[:200]}
         rows.append({**row, "state": state, "running_s": took_s})
     return rows
@@ -118,4 +149,5 @@ def _sample(node: Assembly) -> dict[str, object]:
         "charging": readings.charging,
         SLOTS_FREE: capacity[SLOTS_FREE],
         REASON: capacity[REASON],
+        "mode": node.owner.computing()["mode"],
     }

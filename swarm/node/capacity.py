@@ -37,6 +37,9 @@ STRAIN: Final = "strain"
 HELD: Final = "held"
 """Fact: why the owner's policy lets this node compute nothing now; missing while it may."""
 
+FROZEN: Final = "frozen"
+"""Fact: true while its running tasks stand still for that reason; missing otherwise."""
+
 COPIES_NOTHING: Final = "no_copies"
 """Fact: true while the owner's rules let this node copy no objects; missing while it may."""
 

@@ -64,7 +64,7 @@ from swarm.exec.worker.pause import DRAINING
 from swarm.gossip.core import Gossip
 from swarm.gossip.discovery import is_multicast
 from swarm.gossip.table.clones import instance_in
-from swarm.node.capacity import COPIES_NOTHING, HELD, METERED, REASON, SHARE, STRAIN
+from swarm.node.capacity import COPIES_NOTHING, FROZEN, HELD, METERED, REASON, SHARE, STRAIN
 from swarm.node.claims import Claims
 from swarm.node.config import NodeConfig
 from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
@@ -265,6 +265,7 @@ class Node:
         """
         self._advance(now)
         change: dict[str, object] = {"draining": True} if reason == DRAINING else {HELD: reason or None}
+        change[FROZEN] = True if reason not in ("", DRAINING) and frozen_s >= 0 else None
         facts = merged(self._facts, change)
         if facts != self._facts and not self._is_leaving:
             self._facts = facts

@@ -21,6 +21,7 @@ from swarm.node.capacity import (
     CHANGING,
     COPIES_NOTHING,
     DISK_FAULTS,
+    FROZEN,
     HELD,
     METERED,
     SHARE,
@@ -59,7 +60,7 @@ _GIVING_WAY: Final = (
     *CHANGING,
     "tz",
 )
-_GIVING_WAY_LAST: Final = (LEVEL_FACT, METERED, COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
+_GIVING_WAY_LAST: Final = (FROZEN, LEVEL_FACT, METERED, COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
 
 
 def merged(facts: dict[str, object], changes: dict[str, object]) -> dict[str, object]:

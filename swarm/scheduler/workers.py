@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, NodeId
@@ -23,6 +24,7 @@ from swarm.wire.levels import OLDEST_LEVEL, level_of, why_too_old
 from swarm.wire.orders import WarmExecutors, without_attachment
 
 SCRIPTS_MAX: Final = 8
+END_TIMES_MAX: Final = 64
 ASK_FIRST_S: Final = 1.0
 ASK_MAX_S: Final = 8.0
 """Pauses between two questions for a report double from the first to this. An answer is all that a node knows
@@ -125,12 +127,13 @@ class Worker:
         is_draining: whether it is about to leave.
         has_left: whether it said goodbye: no task has taken it down.
         held: why its owner lets it run nothing now, "" when it may; its objects stay available.
+        is_frozen: whether its running tasks stand still for that reason.
         is_untraced: whether it cannot trace its tasks.
         copies_nothing: whether its owner lets it copy no objects now: it gets only what rides in messages.
         is_amnesiac: whether it has lately lost rows of its journal.
         retract_open: whether a RETRACT is unanswered.
         retract_at: earliest time of the next one.
-        ended_count: attempts that ended on it.
+        ended_count, end_times: how many attempts ended on it, and when the latest did.
         moved_at: when the last of them did, or when more was given to it than it can run at once.
         is_stuck: whether nothing has ended since, for long: nothing more is to wait there.
         is_claimed: whether nothing is to be queued there in this pass: its next slot is due to some job.
@@ -190,11 +193,13 @@ class Worker:
         self.is_draining = self.has_left = self.is_leader = False
         self.level = 0
         self.held = ""
+        self.is_frozen = False
         self.copies_nothing = self.is_amnesiac = False
         self.is_untraced = False
         self.retract_open = False
         self.retract_at = 0.0
         self.ended_count = 0
+        self.end_times: Final[deque[float]] = deque(maxlen=END_TIMES_MAX)
         self.moved_at = 0.0
         self.is_stuck, self.is_claimed = False, False
         self._seen_count = -1
@@ -237,6 +242,7 @@ class Worker:
         self.is_draining = facts.get("draining") is True
         held = facts.get("held")
         self.held = held if isinstance(held, str) else ""
+        self.is_frozen = facts.get("frozen") is True
         self.copies_nothing = facts.get("no_copies") is True
         self.is_untraced = UNTRACED in facts
         self.is_amnesiac = facts.get("amnesiac") is True

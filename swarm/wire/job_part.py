@@ -68,6 +68,8 @@ ALLOWS_FAILURE: Final = "allows_failure"
 """Likewise True for a graph in which some tasks have `TaskOptions.tolerated` inputs."""
 DIGEST_KEY: Final = "digest_key"
 """Likewise the `Assignment.digest_key` of its functions, if its client can check such digests."""
+NOT_REUSED: Final = "not_reused"
+"""Likewise, by reason, some of the tasks that run although they had succeeded in an earlier job."""
 KEYS: Final = "keys"
 """In the meta of any part that a script submits: those of its tasks (the client's `task_keys`)."""
 KEYS_MAX: Final = 50_000

@@ -333,6 +333,10 @@ the leader lacks them: see `swarm.wire.lent_calls`"""
 
 # Job intents (JOB_INTENT.what)
 
+FAULT: Final = "fault"
+"""The request by which a client tells why the results of a job that is done are wrong, as for a missing edge;
+and the field of the job's row that keeps it."""
+
 INTENT_CLOSE: Final = 1
 INTENT_CANCEL: Final = 2
 INTENT_END: Final = 3

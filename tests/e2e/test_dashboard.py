@@ -18,7 +18,15 @@ import pytest
 import swarm
 from swarm.fs import FileSystem
 from tests.dashboards import GeneratedMesh, chromium, fetch, opened, served, start_dashboard, token_of
-from tests.mesh_processes import Host, agreed_leader, finished, is_running, new_invitation, wait_for
+from tests.mesh_processes import (
+    Host,
+    agreed_leader,
+    finished,
+    finished_json,
+    is_running,
+    new_invitation,
+    wait_for,
+)
 
 expect = pytest.importorskip("playwright.sync_api", reason="the browser tests need playwright").expect
 
@@ -81,6 +89,35 @@ def follow(page, label):
 
 def job_state(page):
     return page.locator("h1 + .badge")
+
+
+def command(site, name, *words):
+    return site.host.swarm(name, "--home", str(site.leader.home.root), *words)
+
+
+def shown_job(page):
+    return page.locator(".toolbar code").first.get_attribute("title")
+
+
+def expect_one_truth(page, site, state, done, failed, reused=0):
+    """Check the state and the counts in the page, `swarm job`, and `swarm jobs --json`."""
+    expect(job_state(page)).to_have_text(state)
+    reuse = rf" \({reused} reused\)" if reused else ""
+    expect(page.locator(".totals dl")).to_have_text(
+        re.compile(rf"^Done{done}{reuse}Running0.*Failed{failed}$")
+    )
+    job = shown_job(page)
+    head, counts = finished(command(site, "job", job))[1].splitlines()[:2]
+    assert f"  {state}  " in head
+    assert re.match(rf"{done} of \d+ tasks done{reuse}, {failed} failed", counts), counts
+    (row,) = [row for row in finished_json(command(site, "jobs", "--json")) if row["job"] == job]
+    work = row["work"]
+    assert (row["state"], work["tasks"]["done"], work["tasks"]["failed"], work["reused"]) == (
+        state,
+        done,
+        failed,
+        reused,
+    )
 
 
 @pytest.mark.gate
@@ -162,10 +199,97 @@ def test_a_script_is_one_job_and_its_slow_task_is_found(browser, site, tmp_path)
         press(page, "Show stack")
         expect(page.get_by_role("region", name="Stack")).to_contain_text("in wait_for_gate")
         (tmp_path / "gate").touch()
-        follow(page, re.compile("The job that started it$"))  # the style sheet puts an arrow before it
+        expect(page.get_by_role("heading", level=1)).to_have_text("photos.py")
         expect(job_state(page)).to_have_text("done")
         follow(page, "Results")
-        expect(page.locator("tbody")).to_contain_text("the answer")
+        expect(page.get_by_role("region", name="Results")).to_contain_text("the answer")
+
+
+TWO_GRAPHS = """
+import networkx, swarm
+
+def train(number):
+    return number * 11
+
+def look_up():
+    return {"a": 1}["b"]
+
+def report(*parts):
+    with open("report.txt", "w") as file:
+        file.write(str([part for part in parts if isinstance(part, int)]))
+
+first, second = networkx.DiGraph(), networkx.DiGraph()
+for number in range(3):
+    first.add_node(f"train {number}", task=swarm.task(train, number))
+first.add_node("retrain 1", task=swarm.task(train, 7))
+second.add_node("look up", task=look_up)
+second.add_node("report", task=report)
+second.add_edge("look up", "report", allow_failure=True)
+with swarm.connect() as mesh:
+    mesh.run_graph(first).results()
+    mesh.run_graph(second).results()
+"""
+
+
+@pytest.mark.slow
+def test_a_script_fails_is_fixed_and_reuses_its_tasks(browser, site, tmp_path):
+    script = tmp_path / "two.py"
+    script.write_text(TWO_GRAPHS)
+    words = ["-m", "swarm", "submit", "--home", str(site.leader.home.root), "two.py"]
+    submit = site.host.spawn("sh", "-c", 'cd "$0" && exec "$@"', str(tmp_path), site.host.python, *words)
+    assert finished(submit)[0] == 1
+    with opened(browser, f"{site.url}#/jobs") as page:
+        expect(page.get_by_role("row", name="two.py")).to_contain_text(re.compile("look up failed.*failed"))
+        follow(page, "two.py")
+        expect_one_truth(page, site, "failed", done=5, failed=1)
+        failed_job = shown_job(page)
+        expect(page.locator(".failure[open] summary")).to_contain_text("KeyError: 'b'")
+        expect(page.locator(".next")).to_contain_text("swarm retry --update")
+        follow(page, "Results")
+        with page.expect_download() as download:
+            follow(page, "Download report.txt")
+        assert download.value.path().read_text() == "[]"
+        follow(page, "Graph")
+        expect(page.locator(".plot")).to_have_count(2)
+        page.locator('[data-stage="train"]').first.click()
+        expect(page.locator("tbody tr")).to_have_count(3)
+        follow(page, "train 2#2")
+        expect(page.get_by_role("region", name="Result")).to_have_text("22")
+        press(page, "Retry")  # on the page of a task, and with the old code
+        expect(page.locator(".toolbar code").first).not_to_have_attribute("title", failed_job)
+        expect(page.get_by_role("heading", level=1)).to_have_text("two.py")
+        expect(job_state(page)).to_have_text("failed")
+        script.write_text(TWO_GRAPHS.replace('["b"]', '["a"]').replace("(train, 7)", "(train, 8)"))
+        press(page, "Retry with changes")
+        expect_one_truth(page, site, "done", done=6, failed=0, reused=3)
+        wait_for(lambda: (tmp_path / "report.txt").read_text() == "[1]", what="the new file in the folder")
+        follow(page, "Graph")
+        expect(page.locator(".plot .is-reused.box")).to_have_count(3)
+        follow(page, "Tasks")
+        press(page, "reused")
+        expect(page.locator("tbody .badge")).to_have_text(["reused"] * 3)
+
+
+def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp_path):
+    job = gated_job(site, tmp_path, ["held"], "paused")
+    wait_for(lambda: any(entry.data for entry in site.mesh.get_job(job).logs()))
+    name = site.mesh.get_job(job).tasks()[0].node
+    with opened(browser, site.url) as page:
+        follow(page, name)
+        press(page, "Pause")
+        expect(page.locator("h1 .is-paused.badge")).to_be_visible()
+        expect(page.get_by_role("button", name="Pause", exact=True)).to_be_disabled()
+        expect(page.locator(".toasts")).to_contain_text(f"{name} is not computing: paused by its owner")
+        expect(page.get_by_role("region", name="Tasks").locator(".badge")).to_have_text("frozen")
+        wait_for(lambda: site.mesh.get_job(job).tasks()[0].state == "frozen")
+        assert " frozen " in finished(command(site, "ps"))[1]
+        press(page, "Resume")
+        expect(page.locator(".toasts")).to_contain_text(f"{name} is computing")
+        (tmp_path / "held").touch()
+        follow(page, "Events")
+        press(page, "changes")
+        changes = [re.compile(rf"{name} was {what} by .+@") for what in ("resumed", "paused")]
+        expect(page.locator("tbody tr")).to_contain_text(changes)
 
 
 def test_a_job_is_cancelled_and_retried(browser, site, tmp_path):
@@ -174,6 +298,7 @@ def test_a_job_is_cancelled_and_retried(browser, site, tmp_path):
         press(page, "Cancel")
         press(page, "Cancel job")
         expect(job_state(page)).to_have_text("cancelled")
+        site.jobs[-1].results(return_exceptions=True)  # else closing the mesh would raise it
         (tmp_path / "only").touch()
         press(page, "Retry")
         expect(job_state(page)).to_have_text("done")
@@ -267,6 +392,11 @@ def test_an_actor_is_listed_and_stopped(browser, site):
         press(page, "Stop visits")
         press(page, "Stop actor")
         expect(page.get_by_role("row", name="visits")).to_contain_text("killed")
+        follow(page, "visits")
+        expect(job_state(page)).to_have_text("cancelled")
+        expect(page.get_by_role("button", name="Retry")).to_have_count(0)
+        code, _, errors = finished(command(site, "retry", shown_job(page)))
+        assert (code, "is an actor" in errors) == (1, True)
 
 
 def test_files_are_shown_with_their_copies(browser, site):
@@ -274,10 +404,11 @@ def test_files_are_shown_with_their_copies(browser, site):
     files.write_bytes(f"/a b/{SCRIPT}", bytes(2000), copies=4)
     with opened(browser, f"{site.url}#/files") as page:
         expect(page.get_by_label("All files")).to_contain_text("in 1 file")
-        expect(page.get_by_label("All files")).to_contain_text("Missing copies1 of blocks")
+        expect(page.get_by_label("All files")).to_contain_text("Blocks that lack a copy1")
         page.get_by_role("link", name="a b/").click()
         expect(page.get_by_role("row", name=SCRIPT)).to_contain_text("3 of 4")
-    files.remove("/a b", recursive=True)
+        files.remove("/a b", recursive=True)
+        expect(page.get_by_role("row", name=SCRIPT)).to_have_count(0)
 
 
 def test_a_node_shows_its_sensors_and_processes(browser, site):
@@ -388,5 +519,11 @@ def test_a_killed_leader_appears_as_lost_and_the_page_carries_on(browser, site, 
         expect(page.locator("tbody")).to_contain_text(f"{name} was lost")
         expect(page.locator("tbody")).to_contain_text(re.compile(rf"(?<!{name}) was elected leader"))
         (tmp_path / "last").touch()
+        for victim in {name, attached}:
+            site.nodes[victim].begin()
+            site.nodes[victim].wait_ready()
+        expect(page.locator("tbody")).to_contain_text(f"{name} started again")
+        expect(page.locator("tbody")).to_contain_text(f"{name} was lost")
+        expect(page.locator("tbody")).not_to_contain_text("joined")
         page.goto(f"{site.url}#/jobs/{job}")
         expect(job_state(page)).to_have_text("done")

@@ -253,6 +253,17 @@ def test_a_host_that_wakes_does_not_believe_that_it_has_just_seen_everybody() ->
     assert ring.devices.by_id[other.node_id].seen_at <= evening
 
 
+def test_the_time_of_a_loss_is_known_at_once_and_outlasts_a_restart() -> None:
+    mesh = KeyringMesh(2)
+    mesh.run(1009)
+    own, other = mesh.hosts
+    other.is_asleep = True
+    lost_at = mesh.now
+    mesh.run(30)
+    own.start()
+    assert abs(lost_at - own.ring.devices.by_id[other.node_id].seen_at) <= 20
+
+
 def test_a_short_lived_node_drops_off_the_list_and_then_gets_no_key() -> None:
     mesh = KeyringMesh(3)
     mesh.run(60)

@@ -21,9 +21,9 @@ import trio
 
 from swarm.cli.dashboard.access import TOKEN_VARIABLE, Access, own_names
 from swarm.cli.dashboard.feed import Feed
+from swarm.cli.dashboard.retrying import MeshOptions
 from swarm.cli.dashboard.server import Server
 from swarm.cli.shared import complain, connect, mesh_options
-from swarm.client.connection.locate import find_reach
 from swarm.core.errors import ConfigError
 from swarm.core.hosts import address_text
 from swarm.home.certificate import keep_certificate, server_context
@@ -81,7 +81,7 @@ def dashboard_command(
         stack.callback(lambda: feed.mesh.close(cancel=True))
         tls, fingerprint = _tls(cert, key, home, [*hosts, *own_names(hosts[0])]) if listen else (None, "")
         folder = stack.enter_context(tempfile.TemporaryDirectory("", "swarm-", ignore_cleanup_errors=True))
-        server = Server(feed, access, Path(folder), tls, partial(find_reach, "", mesh, home))
+        server = Server(feed, access, Path(folder), tls, MeshOptions(home, mesh))
         stack.callback(server.deployer.close)
         base = f"{access.scheme}://{address_text((hosts[0], listener.getsockname()[1]))}/"
         click.echo(f"{base}?token={access.token}")

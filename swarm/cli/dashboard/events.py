@@ -1,105 +1,212 @@
-"""Joins, losses and elections, from the log of a node. The log outlives nodes and dashboards."""
+"""The history of a mesh, merged from the logs of its nodes, which outlive restarts and dashboards.
+
+A node's own log tells of its starts, stops and changes. Those of the others tell when it was lost. A node
+that starts also logs the members and the leader that it finds, which is news only to itself.
+"""
 
 from __future__ import annotations
 
+import contextlib
+import math
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
-from typing import Final
+from typing import Final, final
 
 from swarm.client.monitor import MeshView, Monitor, Row
 from swarm.client.node_rows import is_present
 from swarm.core.errors import SwarmError
 from swarm.core.node_names import named_apart
+from swarm.formats.terminal import seconds_text
 
-WITNESSES_TRIED_MAX: Final = 3
+ASKED_AT_ONCE: Final = 16
+NODES_PER_S: Final = 2
+"""Each node reads its whole log for an answer, so a large mesh is asked less often."""
 CUT_OFF_S: Final = 60.0
 """Nodes that a witness loses within this time were lost together."""
-_MEMBER_EVENTS: Final = {
+SETTLING_S: Final = 10.0
+"""The members that a node finds so soon after its start were there before."""
+SAME_S: Final = 30.0
+"""Two logs tell of one start or stop within this time."""
+_DEPARTURES: Final = {
     "member_suspect": ("suspect", "does not answer"),
     "member_dead": ("loss", "was lost"),
     "member_left": ("leave", "left the mesh"),
-    "daemon_ready": ("join", "started"),
+}
+_CHANGES: Final = {
+    "pause": "was paused",
+    "resume": "was resumed",
+    "policy_set": "was given new rules",
+    "policy_reload": "was told to read its rules again",
+    "leave": "was told to leave",
+    "restart": "was told to restart",
+    "key_rotate": "was told to change the mesh's key",
 }
 
 
-def read_events(monitor: Monitor, view: MeshView) -> Row:
-    """Return the events, newest first, as one node saw them; blocks.
+@final
+class History:
+    """Keeps the last log that each node has told, also while the node is absent."""
 
-    That is the one that has run longest, unless it was ever cut off from all others: it has missed events.
+    def __init__(self) -> None:
+        self._logs: dict[str, list[Row]] = {}
+        self._due_at = -math.inf
+        self._events: list[Row] = []
+        self._lock = threading.Lock()
 
-    Raises:
-        SwarmError: no node tells any.
-    """
-    present = [node for node in view.nodes if is_present(node) and node["is_sampled"]]
-    accounts: list[Row] = []
-    for witness in sorted(present, key=lambda node: -(node["node_uptime_s"] or 0))[:WITNESSES_TRIED_MAX]:
-        try:
-            logged = monitor.ask_node(witness["id"], "events")
-        except (SwarmError, TimeoutError):
-            continue
-        events = described(logged, witness, view.nodes)
-        accounts.append({"witness": witness["name"], "events": events[::-1]})
-        if not any([event.get("is_cut_off") for event in events]):
-            return accounts[-1]
-    if accounts:
-        return accounts[0]
-    raise SwarmError("no node tells its events at present; see `swarm doctor`")
+    def read(self, monitor: Monitor, view: MeshView) -> Row:
+        """Return the ``events``, newest first, and the nodes whose logs are ``missing``; blocks."""
+
+        def ask(node: str) -> None:
+            with contextlib.suppress(SwarmError, TimeoutError):
+                self._logs[node] = monitor.ask_node(node, "events")
+
+        with self._lock:
+            if time.monotonic() >= self._due_at:
+                nodes = [node["id"] for node in view.nodes if is_present(node) and node["is_sampled"]]
+                with ThreadPoolExecutor(ASKED_AT_ONCE) as threads:
+                    list(threads.map(ask, nodes))
+                self._events = merged(self._logs, view.nodes)[::-1]
+                self._due_at = time.monotonic() + len(nodes) / NODES_PER_S
+            missing = [node["name"] for node in view.nodes if node["id"] not in self._logs]
+            return {"events": self._events, "missing": missing}
 
 
-def described(logged: list[Row], witness: Row, nodes: list[Row]) -> list[Row]:
-    """Return ``time``, ``kind``, ``node`` and ``text`` for the lines of a node's log."""
-    seen = {
-        event["member"]: {"name": event.get("name"), "state": "left"} for event in logged if "member" in event
-    }
+def merged(logs: dict[str, list[Row]], nodes: list[Row]) -> list[Row]:
+    """Return ``time``, ``kind``, ``node`` and ``text`` of each event, oldest first, given logs by node id."""
+    lines = [line for witness, log in logs.items() for line in _account(witness, log, nodes)]
+    lines.sort(key=lambda line: line["at"])
+    seen = {line["member"]: {"name": line.get("name"), "state": "left"} for line in lines if "member" in line}
     seen |= {node["id"]: node for node in nodes}
-    names = {
-        row["id"]: row["name"] for row in named_apart([{**seen[member], "id": member} for member in seen])
-    }
-    events: list[Row] = []
-    # The log may begin after a node has joined, so those that it does not name are taken to be there.
-    present = {node["id"] for node in nodes if is_present(node) and node["id"] != witness["id"]}
-    present -= {line.get("member") for line in logged}
-    for line in logged:
-        event, node = line["event"], names.get(line.get("member"), witness["name"])
-        if event == "member_alive":
-            came = {"suspect": "answers again", "dead": "is back", "left": "is back"}
-            kind, text = "join", came.get(line.get("before", ""), "joined")
-        elif event == "leader_changed" and line.get("leader"):
-            node = names.get(line["leader"], line["leader"])
-            kind, text = "election", f"was elected leader (ballot {line.get('counter')})"
-        elif event == "leader_changed":
-            kind, text = "election", "has no leader to follow"
-        elif event == "quarantine":
-            node, reason = names.get(line.get("node_"), line.get("node_")), line.get("reason")
-            kind, text = "quarantine", f"gets no tasks: {reason}" if reason else "gets tasks again"
-        else:
-            kind, text = _MEMBER_EVENTS.get(event, ("leave", "stopped"))
-        events.append({"time": line.get("time"), "kind": kind, "node": node, "text": text})
-        if event in ("member_alive", "member_suspect"):
-            present.add(line["member"])
-        elif event in ("member_dead", "member_left"):
-            present.discard(line["member"])
-            if event == "member_dead" and not present:
-                events = _with_cut_off(events, witness)
+    names = {row["id"]: row["name"] for row in named_apart([{**seen[node], "id": node} for node in seen])}
+    story = _Story(lines, names)
+    events = []
+    for line in lines:
+        node = line.get("member") or line.get("leader") or line.get("node_") or line["witness"]
+        if told := story.tell(line, node):
+            kind, text = told
+            events.append({"time": line["time"], "kind": kind, "node": names.get(node, node), "text": text})
     return events
 
 
-def _with_cut_off(events: list[Row], witness: Row) -> list[Row]:
-    """Return the events of a witness that has just lost its last peer, with the recent losses as one.
+def _account(witness: str, log: list[Row], nodes: list[Row]) -> list[Row]:
+    """Return the lines of a log with ``witness``, ``at`` and ``uptime_s``, and joint losses as one line.
 
     A node that is unplugged sees all others vanish, and cannot know whether they have failed.
     """
-    last = events[-1]
-    since = datetime.fromisoformat(last["time"]).timestamp() - CUT_OFF_S
+    # The log may begin after a node has joined, so those that it does not name are taken to be there.
+    present = {node["id"] for node in nodes if is_present(node)}
+    present -= {witness, *[line.get("member") for line in log]}
+    started_at = -math.inf
+    lines: list[Row] = []
+    for logged in log:
+        event, at = logged["event"], datetime.fromisoformat(logged["time"]).timestamp()
+        if event == "daemon_ready":
+            started_at = at
+        lines.append({**logged, "witness": witness, "at": at, "uptime_s": at - started_at})
+        if event in ("member_alive", "member_suspect"):
+            present.add(logged["member"])
+        elif event in _DEPARTURES:
+            present.discard(logged["member"])
+        if event == "member_dead" and not present:
+            lines = _with_cut_off(lines)
+    return lines
+
+
+def _with_cut_off(lines: list[Row]) -> list[Row]:
+    last = lines[-1]
     recent = [
-        event
-        for event in events
-        if event["kind"] in ("loss", "suspect")
-        and event["node"] != witness["name"]
-        and datetime.fromisoformat(event["time"]).timestamp() >= since
+        line
+        for line in lines
+        if line["event"] in ("member_dead", "member_suspect")
+        and line["at"] >= last["at"] - CUT_OFF_S
+        and line.get("before") in ("alive", "suspect")
     ]
-    lost = sorted({event["node"] for event in recent if event["kind"] == "loss"})
+    lost = {line["member"]: line["name"] for line in recent if line["event"] == "member_dead"}
     if len(lost) < 2:
-        return events
-    text = f"lost contact with all other nodes: {', '.join(lost)}"
-    cut_off = {**last, "node": witness["name"], "text": text, "is_cut_off": True}
-    return [*[event for event in events if event not in recent], cut_off]
+        return lines
+    cut_off = {key: last[key] for key in ("time", "at", "witness")} | {"event": "cut_off", "lost": lost}
+    return [*[line for line in lines if line not in recent], cut_off]
+
+
+@final
+class _Story:
+    """Decides, line by line in the order of time, what is news."""
+
+    def __init__(self, lines: list[Row], names: dict[str, str]) -> None:
+        self._names = names
+        self._told: set[tuple[object, ...]] = set()
+        self._absences: dict[str, Row] = {}
+        self._running: set[str] = set()
+        self._own_times: dict[tuple[str, str], list[float]] = {}
+        for line in lines:
+            if line["event"].startswith("daemon_"):
+                self._own_times.setdefault((line["witness"], line["event"]), []).append(line["at"])
+
+    def tell(self, line: Row, node: str) -> tuple[str, str] | None:
+        """Return the kind and text of a line about a node, None if it says nothing new."""
+        event = line["event"]
+        if event == "daemon_ready":
+            text = "started again after an unclean stop" if node in self._running else "started"
+            self._running.add(node)
+            return "join", text
+        if event == "daemon_stopped":
+            self._running.discard(node)
+            return "leave", "stopped"
+        if event == "node_changed":
+            return "change", _change_text(line)
+        if event == "cut_off":
+            lost = sorted([self._names.get(member, name) for member, name in line["lost"].items()])
+            return "loss", f"lost contact with all other nodes: {', '.join(lost)}"
+        if event == "quarantine":
+            return "quarantine", f"gets no tasks: {line['reason']}" if line.get(
+                "reason"
+            ) else "gets tasks again"
+        if event == "leader_changed":
+            is_new = line.get("leader") and self._is_first(node, line.get("counter"))
+            return ("election", f"was elected leader (ballot {line.get('counter')})") if is_new else None
+        return self._arrival(line, node) if event == "member_alive" else self._departure(line, node)
+
+    def _is_first(self, *key: object) -> bool:
+        is_first = key not in self._told
+        self._told.add(key)
+        return is_first
+
+    def _has_logged(self, node: str, event: str, since: float, line: Row) -> bool:
+        """Return whether a node's own log has an event between a time and that of another's line."""
+        return any([since < at < line["at"] + SAME_S for at in self._own_times.get((node, event), [])])
+
+    def _arrival(self, line: Row, node: str) -> tuple[str, str] | None:
+        is_unknown = self._is_first(node) and (node, "daemon_ready") not in self._own_times
+        absence = self._absences.get(node)
+        if absence is None:
+            is_new = is_unknown and line.get("before") == "unknown" and line["uptime_s"] > SETTLING_S
+            return ("join", "joined") if is_new else None
+        if line.get("incarnation_", math.inf) <= absence.get("incarnation_", 0):
+            return None  # an old rumour: a node that returns raises this number
+        del self._absences[node]
+        if self._has_logged(node, "daemon_ready", absence["at"], line):
+            return None
+        return "join", "answers again" if absence["event"] == "member_suspect" else "is back"
+
+    def _departure(self, line: Row, node: str) -> tuple[str, str] | None:
+        event = line["event"]
+        is_witnessed = event in _DEPARTURES and line.get("before") in ("alive", "suspect")
+        if not is_witnessed or not self._is_first(node, event, line.get("incarnation_", line["at"])):
+            return None
+        self._absences[node] = line
+        is_known = event == "member_left" and self._has_logged(
+            node, "daemon_stopped", line["at"] - SAME_S, line
+        )
+        return None if is_known else _DEPARTURES[event]
+
+
+def _change_text(line: Row) -> str:
+    arguments = line.get("arguments") or {}
+    text = _CHANGES.get(line["change"], f"was changed ({line['change']})")
+    if arguments.get("network"):
+        text += " (transfers only)"
+    if arguments.get("seconds"):
+        text += f" for {seconds_text(arguments['seconds'])}"
+    return f"{text} by {'a command on that machine' if line['by'] == 'this machine' else line['by']}"

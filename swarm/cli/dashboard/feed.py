@@ -104,7 +104,7 @@ class Feed:
 
     def _take(self, view: MeshView) -> None:
         now = round(time.time(), 2)
-        self.view = replace(view, jobs=[{"left_s": None, **job} for job in view.jobs])
+        self.view = view
         point = point_of(view, now)
         self.history.append(point if point["done"] is None else {**point, "done": self._count_done(view)})
         while self.history and not 0 <= now - self.history[0]["time"] <= HISTORY_S:

@@ -2,30 +2,34 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
-from typing import Final
 
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import Row
+from swarm.core.errors import SwarmError
 from swarm.fs.paths import normalize
 from swarm.fs.remote import Located, Remote
 
-LISTED_MAX: Final = 200
 
+def read_files(mesh: Mesh, folder: str, page: slice) -> Row:
+    """Return the totals of all files and a page of a folder's entries; blocks.
 
-def read_files(mesh: Mesh, folder: str) -> Row:
-    """Return the totals of all files and the first entries of a folder, or an error; blocks."""
+    Raises:
+        SwarmError: the mesh does not answer.
+    """
     remote = Remote(mesh)
+    found: list[Located] = []
     try:
         usage = remote.ask("usage", "/")
-        found = list(
-            itertools.islice(remote.rows(normalize(folder), deep=False, blocks=True), LISTED_MAX + 1)
-        )
+        with contextlib.suppress(FileNotFoundError):  # it was removed with its last file
+            rows = remote.rows(normalize(folder), deep=False, blocks=True)
+            found = list(itertools.islice(rows, page.stop + 1))
     except OSError as error:
-        return {"error": f"{error.filename}: {error.strerror}"}
+        raise SwarmError(f"{error.filename}: {error.strerror}") from None
     del usage["nodes"]
     usage.pop("damaged", None)
-    return {"usage": usage, "rows": [*map(_entry, found[:LISTED_MAX])], "has_more": len(found) > LISTED_MAX}
+    return {"usage": usage, "rows": [*map(_entry, found[page])], "found": len(found)}
 
 
 def _entry(file: Located) -> Row:

@@ -21,6 +21,7 @@ STALL_S: Final = 60.0
 HEAD_TIMEOUT_S: Final = 10.0
 LINGER_S: Final = 1.0
 JSON_SIZE_MAX: Final = 256 * 1024
+PAGE_SIZE: Final = 200
 TEXT: Final = "text/plain; charset=utf-8"
 HTML: Final = "text/html; charset=utf-8"
 POLICY: Final = (
@@ -78,6 +79,12 @@ def field(fields: Mapping[str, Any], name: str, default: Any) -> Any:
     return value
 
 
+def page_of(fields: Mapping[str, Any], size: int = PAGE_SIZE) -> slice:
+    """Return which rows of a long list a request asks for by ``first``."""
+    first = max(0, field(fields, "first", 0))
+    return slice(first, first + size)
+
+
 @final
 class Exchange:
     """A connection that carries one request."""
@@ -119,7 +126,8 @@ class Exchange:
         """Respond with text."""
         body = text.encode(errors="replace")
         await self._send_head(status, kind, len(body), {"location": location} if location else {})
-        await self._send(h11.Data(data=body))
+        if self._head is None or self._head.method != b"HEAD":
+            await self._send(h11.Data(data=body))
 
     async def send_json(self, value: object) -> None:
         """Respond with JSON."""

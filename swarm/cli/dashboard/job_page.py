@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
-import itertools
+import contextlib
 import threading
 import time
+from collections import Counter
+from dataclasses import asdict
 from typing import Any, Final, final
 
 from swarm.cli.dashboard.feed import Feed
-from swarm.cli.dashboard.http import field
+from swarm.cli.dashboard.http import field, page_of
+from swarm.cli.dashboard.results import preview_of
+from swarm.cli.jobs.retrying.submissions import submission_of
 from swarm.client.console.task_output import LineCutter
+from swarm.client.errors import Refused
+from swarm.client.management.queries import started_jobs
+from swarm.client.management.results import stored_results
 from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
 from swarm.client.views.graph import graph_svg
-from swarm.client.views.job_model import JobModel
+from swarm.client.views.job_model import Group, JobModel
+from swarm.client.views.scripts import ACTIVE, as_one, script_with_work
 from swarm.client.views.timeline import timeline_svg
 from swarm.client.views.usage import job_usage_line
 from swarm.wire.live import NO_TASK
+from swarm.wire.messages import FAULT
 
-TASKS_LISTED_MAX: Final = 200
 ARGUMENTS_KEPT_MAX: Final = 2000
 FAILURES_SHOWN_MAX: Final = 3
+PLOTS_SHOWN_MAX: Final = 5
 LOG_ROWS_MAX: Final = 500
 LOG_SIZE_MAX: Final = 128 * 1024
 CAPTURED_TASKS_MAX: Final = 1000
@@ -28,24 +37,22 @@ CAPTURED_TASKS_MAX: Final = 1000
 QUICK_TASKS_MAX: Final = 5000
 REUSED_S: Final = 15.0
 WIDTHS: Final = (320, 2400)
-_FIRST_STATES: Final = ("failed", "running")
+_RANKS: Final = {"failed": 0, "running": 1, "frozen": 1}
+_FILTERED_AS: Final = {"ready": "waiting", "suspended": "waiting", "frozen": "running"}
 
 
 @final
 class JobPage:
-    """One job, shared by the pages that show it."""
+    """A job with all that it has started, shared by the pages that show it."""
 
     def __init__(self, feed: Feed, job: str) -> None:
         self._feed = feed
-        self._job = job
-        self._model = JobModel(job)
+        self._own = _Part(feed, job)
+        self._started: dict[str, _Part] = {}
         self._lock = threading.Lock()
-        self._refreshed_at = 0.0
-        self._failures: dict[int, Row] = {}
-        self._arguments: dict[int, str] = {}
 
-    def read(self, wish: Row, is_awaited: bool) -> Row:
-        """Return the job as it is now, with the ``panel`` or the ``task`` that a page wishes for.
+    def read(self, wish: Row, wished: str, is_awaited: bool) -> Row:
+        """Return the job as it is now, with the ``panel`` that a page wishes for, or a ``task`` of `wished`.
 
         While somebody awaits the answer to a click, a large job is shown as it was.
 
@@ -53,73 +60,160 @@ class JobPage:
             SwarmError, TimeoutError: the mesh does not know the job, or does not answer.
         """
         with self._lock:
-            model, age_s = self._model, time.monotonic() - self._refreshed_at
-            if not (is_awaited and len(model.tasks) > QUICK_TASKS_MAX and age_s < REUSED_S):
-                model.refresh(self._feed.call)
-                self._refreshed_at = time.monotonic()
+            job = self._refresh(is_awaited)
+            parts = [part for part in self._started.values() if part.model.tasks]
+            if not parts or "script" not in job:
+                parts.insert(0, self._own)
+            job |= {"groups": _groups_of(parts), "usage_line": job_usage_line(job)}
+            job["not_reused"] = Counter([why for part in parts for why in part.model.not_reused.values()])
+            is_unfinished = job["state"] in ("failed", "cancelled") and "is_process" not in job
+            job["may_retry"] = is_unfinished and FAULT not in job  # the same code would have the same fault
+            job["may_update"] = is_unfinished and submission_of(job["job"]) is not None
             panel = field(wish, "panel", "")
-            job = {**model.to_json(), "usage_line": job_usage_line(model.summary)}
             shown = {"job": job, "failures": self._first_failures(), "panel": panel}
             if (task := field(wish, "task", NO_TASK)) != NO_TASK:
-                shown |= {"task": self._task(task), "log": self._log(task)}
-            elif panel == "timeline":
-                width = min(max(field(wish, "width", 960), WIDTHS[0]), WIDTHS[1])
-                shown["svg"] = timeline_svg(model, width=width)
-            elif panel == "graph":
-                shown["svg"] = graph_svg(model)
+                part = self._started.get(wished, self._own)
+                shown |= {"task": part.task_with_result(task), "log": part.log(task)}
+            elif panel in ("timeline", "graph"):
+                shown |= _plots(parts, panel, wish)
             elif panel == "tasks":
-                shown |= self._tasks(field(wish, "search", "").casefold(), field(wish, "state", ""))
+                shown |= _tasks(parts, wish)
             elif panel == "logs":
-                shown["log"] = self._log(None, field(wish, "search", "").casefold())
+                shown["log"] = self._own.log(None, field(wish, "search", "").casefold())
             return shown
+
+    def _refresh(self, is_awaited: bool) -> Row:
+        """Bring all parts up to date, and return the row that `swarm jobs` has for the whole."""
+        self._own.refresh(is_awaited)
+        summary = self._own.model.summary
+        # The view may be a second old, and the page of an ended job is seldom read again.
+        rows = self._feed.view.jobs if summary["state"] in ACTIVE else self._feed.call("jobs", {})
+        job = script_with_work(summary, rows)
+        known, self._started = self._started, {}
+        for name in started_jobs(job):
+            part = known.get(name) or _Part(self._feed, name)
+            with contextlib.suppress(Refused):  # it has just expired
+                if not part.model.summary or part.model.summary["state"] in ACTIVE:
+                    part.refresh(is_awaited)
+                self._started[name] = part
+        return dict(as_one(job))
+
+    def _first_failures(self) -> list[Row]:
+        """Return the first failures of the latest work, then the job's own, which they may have caused."""
+        found: list[Row] = []
+        for part in reversed(self._started.values()):
+            if len(found) < FAILURES_SHOWN_MAX:
+                found += part.first_failures()
+        return found[:FAILURES_SHOWN_MAX] + self._own.first_failures()
+
+
+def _groups_of(parts: list[_Part]) -> list[Row]:
+    """Return the stages of all parts; those of one name are one."""
+    merged: dict[str, Group] = {}
+    for group in [group for part in parts for group in part.model.groups]:
+        merged.setdefault(group.name, Group(group.name, group.color)).add(group)
+    return [{**asdict(group), "mean_s": group.mean_s} for group in merged.values()]
+
+
+def _plots(parts: list[_Part], panel: str, wish: Row) -> Row:
+    width = min(max(field(wish, "width", 960), WIDTHS[0]), WIDTHS[1])
+    plots = [
+        {
+            "job": part.model.summary["job"],
+            "name": part.model.summary["name"],
+            "state": part.model.summary["state"],
+            "svg": graph_svg(part.model) if panel == "graph" else timeline_svg(part.model, width=width),
+        }
+        for part in parts[page_of(wish, PLOTS_SHOWN_MAX)]
+    ]
+    return {"plots": plots, "found": len(parts), "page_size": PLOTS_SHOWN_MAX}
+
+
+def _tasks(parts: list[_Part], wish: Row) -> Row:
+    """Return a page of the tasks that match the filters, failed and running ones first."""
+    filters = [field(wish, name, "") for name in ("search", "state", "stage")]
+    found = [(part, task, state) for part in parts for task, state in part.matching(*filters).items()]
+    found.sort(key=lambda match: _RANKS.get(match[-1], len(_RANKS)))
+    by_part: dict[_Part, dict[int, str]] = {}
+    for part, task, state in found[page_of(wish)]:
+        by_part.setdefault(part, {})[task] = state
+    rows = [row for part, states in by_part.items() for row in part.described(part.model.task_rows(states))]
+    return {"tasks": sorted(rows, key=lambda row: _RANKS.get(row["state"], len(_RANKS))), "found": len(found)}
+
+
+@final
+class _Part:
+    """One of the mesh's jobs, with what has been asked about its tasks."""
+
+    def __init__(self, feed: Feed, job: str) -> None:
+        self.model = JobModel(job)
+        self._feed = feed
+        self._job = job
+        self._refreshed_at = 0.0
+        self._failures: dict[int, Row] = {}
+        self._arguments: dict[int, str] = {}
+
+    def refresh(self, is_awaited: bool) -> None:
+        age_s = time.monotonic() - self._refreshed_at
+        if not (is_awaited and len(self.model.tasks) > QUICK_TASKS_MAX and age_s < REUSED_S):
+            self.model.refresh(self._feed.call)
+            self._refreshed_at = time.monotonic()
 
     def _task(self, task: int) -> Row:
         row = self._feed.call("job", {"job": self._job, "task": task})["tasks_detail"][0]
-        return self._described([row])[0]
+        return {**self.described([row])[0], "not_reused": self.model.not_reused.get(task)}
 
-    def _described(self, rows: list[Row]) -> list[Row]:
+    def task_with_result(self, task: int) -> Row:
+        row = self._task(task)
+        if row["state"] == "done":
+            row["result"] = "\n".join(map(preview_of, stored_results(self._feed.mesh, self._job, task)))
+        return row
+
+    def described(self, rows: list[Row]) -> list[Row]:
         """Return rows of tasks with their ``job`` and ``arguments``, which are asked for once."""
         known = {row["task"]: self._arguments.get(row["task"]) for row in rows}
         calls = calls_of(self._feed.call, self._job, [task for task, text in known.items() if text is None])
         if len(self._arguments) > ARGUMENTS_KEPT_MAX:
             self._arguments = {}
         self._arguments |= {task: text or calls.get(task, (0, ""))[1] for task, text in known.items()}
-        job = self._model.summary["job"]
+        job = self.model.summary["job"]
         return [{**row, "job": job, "arguments": self._arguments[row["task"]]} for row in rows]
 
-    def _first_failures(self) -> list[Row]:
+    def first_failures(self) -> list[Row]:
         """Return the first tasks that failed by running; those that never ran are consequences."""
-        failed = self._model.summary["tasks"]["failed"]
+        failed = self.model.summary["tasks"]["failed"]
         if len(self._failures) < min(failed, FAILURES_SHOWN_MAX):
-            tasks = [task for task, state in self._model.states().items() if state == "failed"]
-            tasks = [task for task in tasks if task in self._model.troubled] or tasks
+            tasks = [task for task, state in self.model.states().items() if state == "failed"]
+            tasks = [task for task in tasks if task in self.model.troubled] or tasks
             for task in tasks[:FAILURES_SHOWN_MAX]:
                 if task not in self._failures and len(self._failures) < FAILURES_SHOWN_MAX:
                     self._failures[task] = self._task(task)
         return list(self._failures.values())
 
-    def _tasks(self, search: str, wanted: str) -> Row:
-        model = self._model
-        by_state: dict[str, list[int]] = {state: [] for state in (*_FIRST_STATES, "")}
-        states = model.states()
-        for task, state in states.items():
-            is_wanted = wanted in ("", "waiting" if state == "ready" else state)
-            if is_wanted and (not search or search in self._label(task).casefold()):
-                by_state[state if state in _FIRST_STATES else ""].append(task)
-        first = itertools.islice(itertools.chain(*by_state.values()), TASKS_LISTED_MAX)
-        rows = model.task_rows({task: states[task] for task in first})
-        return {"tasks": self._described(rows), "found": sum(map(len, by_state.values()))}
+    def matching(self, search: str, wanted: str, stage: str) -> dict[int, str]:
+        """Return the states of the tasks that pass three filters, each of which may be empty."""
+        model = self.model
+        return {
+            task: state
+            for task, state in model.states().items()
+            if (
+                wanted in ("", _FILTERED_AS.get(state, state))
+                or (wanted == "reused" and task in model.reused)
+            )
+            and stage in ("", model.all_groups[model.tasks[task].group].name)
+            and (not search or search.casefold() in self._label(task).casefold())
+        }
 
     def _label(self, task: int) -> str:
-        known = self._model.tasks.get(task)
+        known = self.model.tasks.get(task)
         return "" if known is None else f"{known.name}#{known.number}"
 
-    def _log(self, task: int | None, search: str = "") -> Row:
+    def log(self, task: int | None, search: str = "") -> Row:
         """Return the end of the log as ``pieces`` [task, its name, stream, text], with ``is_cut``.
 
         With `search`, the last lines of the whole log that contain it, whatever their case.
         """
-        with_stdout = task is not None or self._model.summary["tasks"]["total"] <= CAPTURED_TASKS_MAX
+        with_stdout = task is not None or self.model.summary["tasks"]["total"] <= CAPTURED_TASKS_MAX
         question = {
             "job": self._job,
             "task": task,
@@ -144,6 +238,12 @@ class JobPage:
             "pieces": [[*piece[:3], piece[3].decode(errors="replace")] for piece in pieces[::-1]],
             "is_cut": is_cut,
         }
+
+
+def whole_log(feed: Feed, job: str) -> bytes:
+    """Return all output that the mesh keeps of a job, task by task."""
+    rows = feed.call("logs", {"job": job, "task": None, "stdout": True})
+    return b"".join([row["data"] or b"" for row in sorted(rows, key=lambda row: row["task"])])
 
 
 def _lines_with(rows: list[Row], search: str) -> list[Row]:

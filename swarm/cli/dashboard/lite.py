@@ -7,9 +7,10 @@ from html import escape
 
 from swarm.cli.shared import size_text
 from swarm.cli.status.machines import UNKNOWN, battery_text, heat_text, known_text
-from swarm.cli.text import state_text
-from swarm.client.monitor import MeshView
-from swarm.client.views.scripts import folded, shown_total
+from swarm.cli.text import seen_text, state_text
+from swarm.client.monitor import MeshView, Row
+from swarm.client.node_rows import is_present
+from swarm.client.views.scripts import folded, left_text, shown_total
 
 _FAULTS = {
     "disk_faults": "failing disk",
@@ -30,7 +31,7 @@ def lite_page(mesh: str, view: MeshView) -> str:
             size_text(node["memory_used"]) or UNKNOWN,
             heat_text(node["temperature"]),
             battery_text(node),
-            "; ".join([node["why_idle"] or "working", *[_FAULTS[key] for key in _FAULTS if node.get(key)]]),
+            "; ".join([_activity(node), *[_FAULTS[key] for key in _FAULTS if node.get(key)]]),
         )
         for node in view.nodes
     ]
@@ -40,6 +41,7 @@ def lite_page(mesh: str, view: MeshView) -> str:
             job["name"],
             job["state"],
             f"{job['tasks']['done']} of {shown_total(job['tasks'])}",
+            left_text(job),
             job["reason"],
         )
         for job in reversed(folded(view.jobs))
@@ -50,8 +52,13 @@ def lite_page(mesh: str, view: MeshView) -> str:
         f"<h1>{escape(mesh)}</h1><p>{escape(view.problem or view.incomplete)}</p><h2>Nodes</h2>"
         + _table(("Name", "State", "Free slots", "CPU", "Memory", "Heat", "Battery", "Activity"), nodes)
         + "<h2>Jobs</h2>"
-        + _table(("ID", "Name", "State", "Tasks done", "Reason"), jobs)
+        + _table(("ID", "Name", "State", "Tasks done", "Time left", "Reason"), jobs)
     )
+
+
+def _activity(node: Row) -> str:
+    text = str(node["why_idle"] or "working")
+    return text if is_present(node) else f"{text}, last seen {seen_text(node)}"
 
 
 def _table(titles: Sequence[str], rows: Iterable[Sequence[object]]) -> str:

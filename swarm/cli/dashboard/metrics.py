@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from swarm.client.monitor import MeshView, Row
 from swarm.client.node_rows import is_present
+from swarm.client.views.scripts import ACTIVE, folded
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 Sample: TypeAlias = tuple[dict[str, object], object]
@@ -44,10 +45,11 @@ def metrics_text(view: MeshView) -> str:
 
 def _mesh_gauges(view: MeshView) -> list[str]:
     present = [node for node in view.nodes if is_present(node)]
-    active = [job for job in view.jobs if job["state"] in ("running", "suspended")]
+    jobs = folded(view.jobs)
+    active = [job for job in jobs if job["state"] in ACTIVE]
     lines = [
         *_gauge("nodes", "Nodes by state.", _by_state(view.nodes, _NODE_STATES)),
-        *_gauge("jobs", "Jobs that the mesh keeps, by state.", _by_state(view.jobs, _JOB_STATES)),
+        *_gauge("jobs", "Jobs that the mesh keeps, by state.", _by_state(jobs, _JOB_STATES)),
         *_gauge(
             "job_tasks",
             "Tasks of an unfinished job, by state.",

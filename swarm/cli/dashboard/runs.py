@@ -28,6 +28,7 @@ from swarm.client.monitor import Row
 from swarm.client.node_calls import NodeCalls, command_on, pinned
 from swarm.client.specs.options import make_options
 from swarm.core.errors import SwarmError
+from swarm.core.ids import short
 from swarm.deploy.copy import NodeCopy, copy_to_nodes
 
 OUTPUT_SIZE_MAX: Final = 64 * 1024
@@ -62,7 +63,10 @@ class Order:
 
 @dataclass
 class Target:
-    """A run on one node; its state is queued, sending, writing, running or one of `ENDED`."""
+    """A run on one node; its state is queued, sending, writing, running or one of `ENDED`.
+
+    `is_cut` says that only the end of its output is kept here; the log of `job` has more.
+    """
 
     id: str
     name: str
@@ -70,6 +74,8 @@ class Target:
     fraction: float = 0.0
     note: str = ""
     directory: str = ""
+    job: str = ""
+    is_cut: bool = False
 
     def end(self, state: str, note: str = "") -> None:
         """Set one of the states in `ENDED`, and what the page says beside it."""
@@ -215,6 +221,8 @@ class Run:
         """Run a job of one task for each target and wait for it; `then` is the state after a success."""
         job, calls = new_job(self._mesh, name, is_session=False, on_error="continue"), NodeCalls(self._mesh)
         rows = [self._nodes[target.id] for target in targets]
+        for target in targets:
+            target.job = short(job.job)
         for node, reason in calls.submit_each(rows, partial(add, job)).items():
             self._targets[node].end("failed", reason)
         if calls.open:
@@ -251,7 +259,9 @@ class Run:
             return
         output = self._outputs[node]
         decoder = output.decoders.setdefault(stream, codecs.getincrementaldecoder("utf-8")("replace"))
-        text = decoder.decode(data)[-OUTPUT_SIZE_MAX:]
+        text = decoder.decode(data)
+        self._targets[node].is_cut |= output.size + len(text) > OUTPUT_SIZE_MAX
+        text = text[-OUTPUT_SIZE_MAX:]
         with self._lock:
             output.pieces.append((next(self._serials), stream, text))
             output.size += len(text)

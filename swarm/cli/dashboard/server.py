@@ -18,15 +18,17 @@ from swarm.cli.dashboard import metrics
 from swarm.cli.dashboard.access import Access
 from swarm.cli.dashboard.deployer import Deployer
 from swarm.cli.dashboard.feed import Feed
-from swarm.cli.dashboard.http import HTML, Exchange, HttpError, Request, field
+from swarm.cli.dashboard.http import HTML, Exchange, HttpError, Request, field, json_object
+from swarm.cli.dashboard.job_page import whole_log
 from swarm.cli.dashboard.lite import lite_page
-from swarm.cli.dashboard.results import result_list, save_download
+from swarm.cli.dashboard.results import Results, save_download
+from swarm.cli.dashboard.retrying import MeshOptions, retry
 from swarm.cli.dashboard.topics import Topics
+from swarm.cli.policy import computing_text
 from swarm.cli.status.node_tasks import stack_of
-from swarm.client.connection.locate import Reach, find_reach
+from swarm.client.connection.locate import find_reach
 from swarm.client.control import ask_daemon
 from swarm.client.management.control import change_job
-from swarm.client.management.handle import JobHandle
 from swarm.client.monitor import Row
 from swarm.client.views.svg import PALETTE, STYLESHEET
 from swarm.core.errors import SwarmError
@@ -58,7 +60,7 @@ class Server:
         access: who may ask.
         folder: temporary, for uploads and downloads.
         tls: None for plain HTTP.
-        reach: returns how the feed's mesh is reached.
+        options: how the feed's mesh is reached.
     """
 
     def __init__(
@@ -67,14 +69,15 @@ class Server:
         access: Access,
         folder: Path,
         tls: ssl.SSLContext | None = None,
-        reach: Callable[[], Reach] = find_reach,
+        options: MeshOptions | None = None,
     ) -> None:
         self.deployer: Final = Deployer(feed, folder)
         self._feed = feed
         self._access = access
         self._folder = folder
         self._tls = tls
-        self._reach = reach
+        self._options = options or MeshOptions()
+        self._results = Results(folder)
         self._topics = Topics(feed, self.deployer, access.is_read_only)
         self._connections = 0
         static = resources.files("swarm.cli.dashboard") / "static"
@@ -138,13 +141,17 @@ class Server:
         elif path == "/lite":
             await exchange.send(lite_page(feed.mesh.name, await feed.fresh_view()), HTML)
         elif path == "/api/results":
-            search = request.query.get("search", "")
-            await exchange.send_json(await _in_thread(result_list, feed.mesh, job, search))
+            wish = json_object(request.query.get("wish", ""))
+            await exchange.send_json(await _in_thread(self._results.listing, feed.mesh, wish))
+        elif path == "/api/log":
+            await exchange.send((await _in_thread(whole_log, feed, job)).decode(errors="replace"))
         elif path == "/api/stack":
             await exchange.send_json(await _in_thread(self._stack, job, task))
         elif path == "/api/download":
             with tempfile.TemporaryDirectory(dir=self._folder, ignore_cleanup_errors=True) as folder:
-                await exchange.send_file(await _in_thread(save_download, feed.mesh, job, task, Path(folder)))
+                name = request.query.get("file")
+                save = save_download if name is None else self._results.copy_file
+                await exchange.send_file(await _in_thread(save, feed.mesh, job, name or task, Path(folder)))
         else:
             raise HttpError(404, "there is no such page")
 
@@ -162,10 +169,11 @@ class Server:
             await _in_thread(change_job, self._feed.call, op, job, None if task == NO_TASK else task)
         elif path in ("/api/pause", "/api/resume"):
             node = field(await exchange.read_json(), "node", "")
-            await _in_thread(self._pause_or_resume, node, path.removeprefix("/api/"))
+            answer = {"notice": await _in_thread(self._pause_or_resume, node, path.removeprefix("/api/"))}
         elif path == "/api/retry":
-            handle = JobHandle(self._feed.mesh, field(await exchange.read_json(), "job", ""))
-            answer = {"job": (await _in_thread(handle.retry)).id}
+            fields = await exchange.read_json()
+            job, is_update = field(fields, "job", ""), field(fields, "update", False)
+            answer = await _in_thread(retry, self._feed, self._options, self._folder, job, is_update)
         elif path == "/api/run":
             fields = await exchange.read_json()
             await self._feed.fresh_view(with_rates=False)
@@ -178,11 +186,11 @@ class Server:
             raise HttpError(404, "there is no such action")
         await exchange.send_json(answer)
 
-    def _pause_or_resume(self, node: str, op: str) -> None:
+    def _pause_or_resume(self, node: str, op: str) -> str:
         for row in self._feed.call("nodes", {"absent": True}):
             if row["id"] == node:
-                ask_daemon(self._reach(), row, op, {})
-                return
+                reach = find_reach("", self._options.mesh, self._options.home)
+                return computing_text(row["name"], ask_daemon(reach, row, op, {})["reason"])
         raise HttpError(404, "there is no such node")
 
     def _stack(self, job: str, task: str) -> Row:

@@ -18,19 +18,18 @@ import trio
 from trio_websocket import WebSocketConnection
 
 from swarm.cli.dashboard.deployer import Deployer
-from swarm.cli.dashboard.events import read_events
+from swarm.cli.dashboard.events import History
 from swarm.cli.dashboard.feed import Feed
 from swarm.cli.dashboard.files import read_files
-from swarm.cli.dashboard.http import STALL_S, HttpError, field, json_object, to_json
+from swarm.cli.dashboard.http import PAGE_SIZE, STALL_S, HttpError, field, json_object, page_of, to_json
 from swarm.cli.dashboard.job_page import JobPage
 from swarm.cli.status.node_tasks import work_of
+from swarm.client.management.queries import whole_job
 from swarm.client.monitor import MeshView, Row
-from swarm.client.views.scripts import ACTIVE, as_one, folded, script_with_work
+from swarm.client.views.scripts import ACTIVE, folded
 from swarm.core.errors import SwarmError
 
 JOBS_KEPT: Final = 6
-PARTS_LISTED_MAX: Final = 100
-JOBS_LISTED_MAX: Final = 200
 CPU_SHARE_MAX: Final = 0.05
 """Of a core, for reading one topic: a large job is refreshed less often."""
 PAUSE_MAX_S: Final = 10.0
@@ -47,6 +46,7 @@ class Topics:
         self._feed = feed
         self._deployer = deployer
         self._is_read_only = is_read_only
+        self._history = History()
         self._job_page = functools.lru_cache(JOBS_KEPT)(functools.partial(JobPage, feed))
 
     async def serve(self, socket: WebSocketConnection) -> None:
@@ -80,7 +80,7 @@ class Topics:
         read, before = self._reader(wish), ""
         await self._feed.fresh_view(with_rates=False)
         while read is not None and not replaced.is_set():
-            text, pause_s = await trio.to_thread.run_sync(_message, read, wish, abandon_on_cancel=True)
+            text, pause_s = await trio.to_thread.run_sync(self._message, read, wish, abandon_on_cancel=True)
             if text != before:
                 await _send(socket, before := text)
             with trio.move_on_after(pause_s):
@@ -89,39 +89,25 @@ class Topics:
     def _reader(self, wish: Row) -> Reader | None:
         feed = self._feed
         readers: dict[str, Reader] = {
-            "jobs": lambda: (listed_jobs(feed.view, field(wish, "search", ""), field(wish, "state", "")), 1),
-            "job": functools.partial(self._job, wish, itertools.count()),
+            "jobs": lambda: (listed_jobs(feed.view, wish), 1),
+            "job": functools.partial(self._job, wish, functools.cache(self._owner), itertools.count()),
             "actors": lambda: ({"actors": feed.call("processes", {})}, 2),
-            "files": lambda: (read_files(feed.mesh, field(wish, "path", "/")), 2),
-            "events": lambda: (read_events(feed.monitor, feed.view), 3),
+            "files": lambda: (read_files(feed.mesh, field(wish, "path", "/"), page_of(wish)), 2),
+            "events": lambda: (self._history.read(feed.monitor, feed.view), 2),
             "node": lambda: (self._node(field(wish, "node", "")), 5),
             "runs": functools.partial(self._runs, {}),
         }
         return readers.get(field(wish, "topic", ""))
 
-    def _job(self, wish: Row, reads: Iterator[int]) -> tuple[Row, float]:
-        is_awaited = next(reads) == 0
-        shown = self._job_page(field(wish, "job", "")).read(wish, is_awaited)
-        if "script" in shown["job"]:
-            shown = self._with_work(shown, wish, is_awaited)
-        return shown, 1 if shown["job"]["state"] in ACTIVE else PAUSE_MAX_S
+    def _owner(self, job: str) -> str:
+        return str(whole_job(self._feed.call, job)["job"])
 
-    def _with_work(self, shown: Row, wish: Row, is_awaited: bool) -> Row:
-        """Return the page of a script with the tasks of a job that it started: the ``part`` wished for."""
-        rows = self._feed.view.jobs
-        script = script_with_work(shown["job"], rows)
-        kept = set(script.get("work", {}).get("jobs", []))
-        parts = [row for row in rows if row["job"] in kept and row["tasks"]["total"]][-PARTS_LISTED_MAX:]
-        shown = {**shown, "job": {**as_one(script), "own_tasks": script["tasks"]}, "parts": parts}
-        if not parts or "task" in wish:
-            return shown
-        wished = [row for row in parts if row["job"] == wish.get("part")]
-        part = (wished or sorted(parts, key=lambda row: (row["state"] in ACTIVE, row["tasks"]["total"])))[-1]
-        is_own = shown["panel"] in ("logs", "results")
-        inner = self._job_page(part["job"]).read({} if is_own else wish, is_awaited)
-        job = {**shown["job"], "groups": inner["job"]["groups"]}
-        more = {"job": job, "part": part["job"], "failures": shown["failures"] + inner["failures"]}
-        return {**(shown if is_own else {**shown, **inner}), **more}
+    def _job(self, wish: Row, owner_of: Callable[[str], str], reads: Iterator[int]) -> tuple[Row, float]:
+        """Return the page of the job that the user has submitted, whichever part of it is wished for."""
+        wished = field(wish, "job", "")
+        shown = self._job_page(owner_of(wished)).read(wish, wished, is_awaited=next(reads) == 0)
+        is_going = shown["job"]["state"] in ACTIVE or shown["job"]["tasks"]["running"]
+        return shown, 1 if is_going else PAUSE_MAX_S
 
     def _node(self, node: str) -> Row:
         (work,) = work_of(self._feed.mesh, [{"id": node, "name": ""}])
@@ -135,15 +121,16 @@ class Topics:
             rows.append({**row, "cursor": cursors[number]})
         return {"runs": rows}, 0.2
 
-
-def _message(read: Reader, wish: Row) -> tuple[str, float]:
-    began = time.thread_time()
-    try:
-        value, pause_s = read()
-    except (SwarmError, TimeoutError, HttpError) as error:
-        value, pause_s = {"error": str(error)}, 2
-    text = to_json({"type": "topic", "serial": wish.get("serial"), **value})
-    return text, max(pause_s, min((time.thread_time() - began) / CPU_SHARE_MAX, PAUSE_MAX_S))
+    def _message(self, read: Reader, wish: Row) -> tuple[str, float]:
+        began = time.thread_time()
+        try:
+            value, pause_s = read()
+        except (SwarmError, TimeoutError, HttpError) as error:
+            # A session's own errors advise programs, not the reader of a page.
+            why = str(error) if self._feed.view.attached else "no node answers at present"
+            value, pause_s = {"error": why}, 2
+        text = to_json({"type": "topic", "serial": wish.get("serial"), **value})
+        return text, max(pause_s, min((time.thread_time() - began) / CPU_SHARE_MAX, PAUSE_MAX_S))
 
 
 async def _send(socket: WebSocketConnection, text: str) -> None:
@@ -161,13 +148,15 @@ def view_fields(view: MeshView) -> Row:
         "problem": view.problem,
         "incomplete": view.incomplete,
         "nodes": view.nodes,
-        "jobs": active[:JOBS_LISTED_MAX],
+        "jobs": active[:PAGE_SIZE],
         "job_counts": Counter([job["state"] for job in jobs]),
     }
 
 
-def listed_jobs(view: MeshView, search: str, state: str) -> Row:
+def listed_jobs(view: MeshView, wish: Row) -> Row:
     """Return the jobs that match a filter, unfinished ones first and then the newest, and their number."""
+    search = field(wish, "search", "")
+    state = field(wish, "state", "")
     found = [
         job
         for job in reversed(folded(view.jobs))
@@ -175,4 +164,4 @@ def listed_jobs(view: MeshView, search: str, state: str) -> Row:
         and search.casefold() in f"{job['name']} {job['job']} {job['submitter']}".casefold()
     ]
     found.sort(key=lambda job: job["state"] not in ACTIVE)
-    return {"jobs": found[:JOBS_LISTED_MAX], "found": len(found)}
+    return {"jobs": found[page_of(wish)], "found": len(found)}

@@ -172,11 +172,14 @@ def _why_text(row: dict[str, Any]) -> str:
 
 def _head_lines(job: dict[str, Any]) -> list[str]:
     tasks = job.get("tasks", {})
-    attempts = counted(job.get("attempts", 0), "attempt") + (" of the script" if "work" in job else "")
+    attempts = counted(job.get("attempts", 0), "attempt")
+    if "work" in job and "script" in job:
+        attempts += " of the script"
+    reused = f" ({job['reused']} reused)" if job.get("reused") else ""
     lines = [
         f"{job.get('job')}  {job.get('name')}  {job.get('state')}  by {job.get('submitter')}",
         (
-            f"{tasks.get('done')} of {shown_total(tasks)} tasks done, {tasks.get('failed')} failed, "
+            f"{tasks.get('done')} of {shown_total(tasks)} tasks done{reused}, {tasks.get('failed')} failed, "
             f"{tasks.get('running')} running; {attempts}, {_seconds_text(job)} s"
         ),
     ]

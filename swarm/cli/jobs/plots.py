@@ -29,7 +29,8 @@ def plot_options(command: C) -> C:
 
 def _drawn_job(ask: Ask, identity: str) -> str:
     """Return the job itself or, for a script, the latest of the largest jobs that it has started."""
-    started = started_jobs(with_work(ask, job_row(ask, identity)))
+    row = job_row(ask, identity)
+    started = started_jobs(with_work(ask, row)) if "script" in row else []
     return max(reversed(started), key=lambda job: job_row(ask, job)["tasks"]["total"], default=identity)
 
 

@@ -30,7 +30,7 @@ from swarm.cli.shared import (
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
-from swarm.client.management.queries import ENDED, asker, job_row
+from swarm.client.management.queries import ENDED, asker, whole_job
 from swarm.client.management.results import list_results
 from swarm.client.specs.allowed_misses import allowed_paths, allows_missing
 from swarm.core.errors import SwarmError
@@ -107,7 +107,7 @@ def retry_command(identity: str, **values: Any) -> int:
     if args.rerun and not args.update:
         raise click.UsageError("--rerun needs --update")
     with connect(args.home, args.mesh, "swarm retry") as opened:
-        row = job_row(asker(opened), identity)
+        row = whole_job(asker(opened), identity)
         if not args.update and (retry := _stored_retry(opened, row)):
             return _run(opened, *retry, row, args)
         _check_update(row)
@@ -131,8 +131,11 @@ def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, by
     from swarm.client.management.task_records import finished_tasks
 
     try:
-        return retry_job(opened, row["job"])
+        return retry_job(opened, row)
     except Refused:
+        if "is_tolerated" in row and submission_of(row["job"]) is not None:
+            complain("the job's files are no longer stored, so it runs as with --update")
+            return None
         # A job that has succeeded keeps no large inputs, and a retry has no tasks for the earlier results.
         if row["state"] != "done" or submission_of(row["job"]) is None:
             raise

@@ -10,7 +10,7 @@ from typing import Any, Final
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import ANSWER_TIMEOUT_S, Monitor, Row
 from swarm.client.views.arguments import calls_of
-from swarm.client.views.scripts import with_work
+from swarm.client.views.scripts import owners
 from swarm.core.errors import SwarmError
 
 ASKED_AT_ONCE: Final = 16
@@ -22,8 +22,8 @@ _RUNTIME: Final = "/swarm/exec/runtime/"
 def work_of(mesh: Mesh, nodes: list[Row]) -> list[Row]:
     """Return for each row of `swarm nodes` its ``node``, ``id``, ``stored_bytes``, ``tasks`` and ``problem``.
 
-    A task has ``job``, ``task``, ``name``, ``number``, ``arguments``, ``state`` (running, fetching or queued)
-    and ``running_s``. What is unknown is None; ``problem`` says why a node told nothing.
+    A task has ``job``, ``task``, ``name``, ``number``, ``arguments``, ``state`` (running, frozen, fetching or
+    queued) and ``running_s``. What is unknown is None; ``problem`` says why a node told nothing.
     """
     with ThreadPoolExecutor(ASKED_AT_ONCE) as threads:
         found = list(threads.map(lambda node: _work_on(mesh, node), nodes))
@@ -44,10 +44,9 @@ def work_of(mesh: Mesh, nodes: list[Row]) -> list[Row]:
 def scripts_of(mesh: Mesh) -> dict[str, str]:
     """Return, for each job that `swarm jobs` shows as part of a script, the id of that script."""
     try:
-        rows = with_work(mesh.call("jobs", {}, JOBS_TIMEOUT_S))
+        return owners(mesh.call("jobs", {}, JOBS_TIMEOUT_S))
     except (SwarmError, TimeoutError):  # there is no leader
         return {}
-    return {job: row["job"] for row in rows if "work" in row for job in row["work"]["jobs"]}
 
 
 def _work_on(mesh: Mesh, node: Row) -> Row:

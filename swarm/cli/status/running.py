@@ -35,8 +35,8 @@ from swarm.formats.terminal import seconds_text
 def ps_command(selected: tuple[str, ...], wide: bool, home: Path | None, mesh: str, as_json: bool) -> int:
     """List the tasks on each node, and the bytes in its store.
 
-    NODE is a name, ID or tag; the default is all live nodes. A task is running, fetching its inputs, or
-    queued on the node. Exits with 1 if a node did not answer.
+    NODE is a name, ID or tag; the default is all live nodes. A task is running, frozen by a pause, fetching
+    its inputs, or queued on the node. Exits with 1 if a node did not answer.
     """
     with connect(home, mesh, "swarm ps") as opened:
         nodes = work_of(opened, choose_sorted(opened.nodes(), selected))
@@ -75,7 +75,8 @@ def stack_command(identity: str, task: str | None, home: Path | None, mesh: str,
         job = identity if task is None else job_with_task(ask, identity, task)
         details = job_details(ask, job, task, complain)
         work = with_work(ask, details).get("work", {}).get("jobs", []) if task is None else []
-        jobs, wanted = work or [details["job"]], {row["task"] for row in details["tasks_detail"]}
+        jobs = work if work and "script" in details else [details["job"], *work]
+        wanted = {row["task"] for row in details["tasks_detail"]}
         nodes = work_of(opened, [row for row in opened.nodes() if is_present(row)])
         rows = [
             {**row, "node": node["node"], "node_id": node["id"], "stack": "", "problem": ""}

@@ -23,7 +23,7 @@ from swarm.cli.tables import table_lines
 from swarm.cli.text import counted, printable, state_text
 from swarm.client.monitor import MeshView, Monitor
 from swarm.client.node_rows import is_present
-from swarm.client.views.scripts import folded, shown_total
+from swarm.client.views.scripts import folded, left_text, shown_total
 from swarm.formats.terminal import seconds_text
 
 RATES_S: Final = 0.5
@@ -177,7 +177,7 @@ def _node_row(node: dict[str, Any], signs: str) -> list[object]:
 
 
 def _job_row(job: dict[str, Any], signs: str) -> list[object]:
-    counts, left_s = job["tasks"], job.get("left_s")
+    counts = job["tasks"]
     name = str(job["name"])
     return [
         job["job"][:8],
@@ -190,6 +190,6 @@ def _job_row(job: dict[str, Any], signs: str) -> list[object]:
         counts["running"] or "",
         counts["failed"] or "",
         UNKNOWN if job["wall_s"] is None else seconds_text(round(job["wall_s"])),
-        "" if left_s is None else seconds_text(max(1, round(left_s))),
+        left_text(job),
         job["reason"],
     ]

@@ -17,8 +17,16 @@ LINE_SIZE_MAX: Final = 65_536
 
 
 def is_shown(output: bool | None) -> bool:
-    """Return whether output is shown: as a program says, by default as the environment does."""
-    return os.environ.get(OUTPUT_VARIABLE) == "1" if output is None else output
+    """Return whether output is shown: as a program says, by default as the environment does.
+
+    A task shows that of its own tasks, which so becomes part of its job's log.
+    """
+    from swarm.client.processes.mailbox import process_box  # commands import this module too
+    from swarm.exec.runtime.this_task import is_in_task
+
+    if output is not None:
+        return output
+    return os.environ.get(OUTPUT_VARIABLE, "1" if is_in_task() and not process_box else "") == "1"
 
 
 class LineCutter:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from swarm.client.errors import Refused
 from swarm.client.management.queries import ASK_TIMEOUT_S, Ask, asker, started_jobs, with_work
 from swarm.core.errors import SwarmError
+from swarm.wire.messages import FAULT
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -36,13 +37,17 @@ def change_job(ask: Ask, op: str, job: str, task: int | None = None, finish: boo
     """
     args: dict[str, Any] = {"job": job, "task": task, **({"finish": finish} if op == SUSPEND else {})}
     value = dict(ask(op, args))
-    if op == CANCEL:
-        return value
-    if task is None:
+    if task is None and op != CANCEL:
         for child in started_jobs(with_work(ask, value)):
             with contextlib.suppress(SwarmError):  # it has ended
                 ask(op, {**args, "job": child})
     return with_work(ask, value)
+
+
+def report_fault(opened: Session, job: bytes, text: str) -> None:
+    """Have a job that is done listed as failed, since only a client can check what its tasks did together."""
+    with contextlib.suppress(SwarmError, TimeoutError):  # whoever saves its files finds the fault again
+        opened.call(FAULT, {"job": job, FAULT: text}, ASK_TIMEOUT_S)
 
 
 def remove_jobs(
@@ -70,10 +75,10 @@ def remove_jobs(
     return removed
 
 
-def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
+def retry_job(opened: Session, row: dict[str, Any]) -> tuple[ClientJob, int, bytes]:
     """Return a job that does what an ended one has not done, the ended one's task count, and its script.
 
-    The last is the payload of the script's task, b"" for other jobs.
+    `row` is from `whole_job`. The script is the payload of its task, b"" for other jobs.
 
     Raises:
         SwarmError: there is no such job, or nothing of it to run again, or nobody to ask.
@@ -83,10 +88,11 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
     from swarm.wire.messages import KIND_SCRIPT
     from swarm.wire.snapshots import PAYLOAD_KEY
 
+    question = {"job": row["job"], "split": True, "script": "script" in row and "is_tolerated" in row}
     job: ClientJob | None = None
     while True:
         first = 0 if job is None else job.builder.task_count()
-        told = opened.call("again", {"job": identity, "first": first, "split": True}, ASK_TIMEOUT_S)
+        told = opened.call("again", {**question, "first": first}, ASK_TIMEOUT_S)
         if job is None:
             job = new_job(
                 opened,
@@ -113,8 +119,8 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
             for task, source in zip(told["bring"], told["sources"], strict=True)
         }
         script = next((task.payload for task in part.tasks if task.kind == KIND_SCRIPT), b"")
-        if script and (path := opened.call("job", {"job": told["job"]}, ASK_TIMEOUT_S).get("script")):
-            job.meta["script"] = path
+        if script and row.get("script"):
+            job.meta["script"] = row["script"]
         job.builder.add_specs([resuming(opened, told["job"], one) for one in part.tasks], brought)
         if job.builder.task_count() >= int(told["tasks"]) or not part.tasks:
             job.is_complete = True

@@ -24,6 +24,7 @@ from swarm.client.management.queries import (
     started_jobs,
     task_rows,
     warn,
+    whole_job,
     with_work,
 )
 from swarm.client.management.result_files import ResultFolder, output_path
@@ -85,7 +86,7 @@ class JobHandle:
         details = with_work(self._ask, job_details(self._ask, self.id))
         jobs = [details, *[job_details(self._ask, job) for job in started_jobs(details)]]
         found = [TaskInfo.from_row(row) for job in jobs for row in job["tasks_detail"]]
-        total = details["tasks"]["total"] + (details["work"]["tasks"]["total"] if "work" in details else 0)
+        total = as_one(details)["tasks"]["total"]
         total += sum([job["chunks"]["total"] - job["tasks"]["total"] for job in jobs if "chunks" in job])
         if len(found) < total:
             self._say(f"job {self.id} has {total} tasks, but the mesh lists only {len(found)}")
@@ -189,7 +190,7 @@ class JobHandle:
         Raises:
             Refused: the job has not ended, or nothing of it has failed.
         """
-        job = retry_job(self._session, self.id)[0]
+        job = retry_job(self._session, whole_job(self._ask, self.id))[0]
         self._session.start_job(job)
         self._session.wait_accepted(job)
         return JobHandle(self._session, short(job.job), self._say)

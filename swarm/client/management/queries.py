@@ -90,10 +90,23 @@ def job_that_ran(ask: Ask, identity: str, named: str) -> str:
 
 
 def with_work(ask: Ask, details: dict[str, Any]) -> dict[str, Any]:
-    """Return a job with ``work`` if it is a script that has started tasks."""
-    from swarm.client.views.scripts import script_with_work
+    """Return a job with ``work`` if it has started others, and with the state of the whole."""
+    from swarm.client.views.scripts import may_have_work, script_with_work
 
-    return script_with_work(details, ask("jobs", {})) if "script" in details else details
+    has_work = may_have_work(details)
+    if has_work and "script" not in details:  # the whole list may be long
+        has_work = any(["parent" in row for row in ask("jobs", {"script": details["job"]})])
+    return script_with_work(details, ask("jobs", {}) if has_work else [])
+
+
+def whole_job(ask: Ask, identity: str) -> dict[str, Any]:
+    """Return the row, with ``work``, of the job that the user has submitted, given any part of it."""
+    from swarm.client.views.scripts import owners
+
+    row = job_row(ask, identity)
+    if "parent" in row and (owner := owners(ask("jobs", {})).get(row["job"])):
+        row = job_row(ask, owner)
+    return with_work(ask, row)
 
 
 def started_jobs(details: dict[str, Any]) -> list[str]:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from swarm.client.views import notebook
 from swarm.client.views.job_model import JobModel
+from swarm.client.views.scripts import folded
 from swarm.core.errors import SwarmError
 
 ASK_TIMEOUT_S: Final = 2.0
@@ -19,7 +20,7 @@ def mesh_html(name: str, call: Callable[..., Any] | None) -> str:
     if call is not None:
         try:
             nodes = call("nodes", timeout=ASK_TIMEOUT_S)
-            jobs, note = call("jobs", timeout=ASK_TIMEOUT_S), ""
+            jobs, note = folded(call("jobs", timeout=ASK_TIMEOUT_S)), ""
         except (SwarmError, TimeoutError) as error:
             note = str(error)
     return notebook.mesh_html(name, nodes, jobs, note)

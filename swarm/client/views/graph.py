@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from dataclasses import asdict
 from typing import Final, NamedTuple
 
 from swarm.client.views import svg
@@ -13,6 +15,10 @@ TASKS_MAX: Final = 80
 COLUMNS_MAX: Final = 12
 EDGES_MAX: Final = 400
 """A graph beyond one of these is collapsed by name."""
+ITEMS_MAX: Final = 20_000
+_STATES: Final = ("failed", "running", "waiting", "cancelled", "done", "reused")
+"""A box has the colour of the first of these that it contains."""
+_COLORED_AS: Final = {"ready": "waiting", "suspended": "waiting", "frozen": "running"}
 GAP: Final = 52
 WIDTH_MIN: Final = 480
 GRID_WIDTH: Final = 960
@@ -20,9 +26,10 @@ GRID_WIDTH: Final = 960
 
 
 class _Box(NamedTuple):
-    """A task or a group; `counts` has its tasks by state."""
+    """A task, a fan-out or a group; `counts` has its tasks by state, and `stage` names their group."""
 
     name: str
+    stage: str
     tip: str
     counts: dict[str, int]
 
@@ -53,7 +60,14 @@ def graph_svg(model: JobModel, standalone: bool = False) -> str:
         line, column = divmod(number, in_line)
         centres[node] = (svg.MARGIN + column * (size[0] + 8), top + (line + 0.5) * (size[1] + 8))
     for node, (x, y) in centres.items():
-        elements += (_task_box if whole else _group_box)(boxes[node], (x, y - size[1] / 2, *size))
+        box, frame = boxes[node], (x, y - size[1] / 2, *size)
+        state = next(state for state in _STATES if state in box.counts)
+        elements += [
+            f'<g data-stage="{svg.escape(box.stage)}"><title>{svg.escape(box.tip)}</title>',
+            svg.rect(frame, f"is-{state} box", more=' rx="6"'),
+            *(_task_box if whole else _group_box)(box, frame),
+            "</g>",
+        ]
     width = max([WIDTH_MIN, *[x + size[0] + svg.MARGIN for x, _ in centres.values()]])
     bottom = max([top, *[y + size[1] / 2 for _, y in centres.values()]])
     shown = [state for state in svg.STATE_COLORS if any([box.counts.get(state) for box in boxes.values()])]
@@ -66,28 +80,52 @@ def graph_svg(model: JobModel, standalone: bool = False) -> str:
 
 
 def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] | None:
-    """Return boxes and edges of single tasks, None when there are too many."""
-    if model.task_counts["total"] > TASKS_MAX:
+    """Return boxes and edges of single tasks and whole fan-outs, None when there are too many."""
+    total = model.task_counts["total"]
+    if total > ITEMS_MAX or total > max(TASKS_MAX, len(model.tasks)):  # a session forgets tasks
+        return None
+    firsts: dict[str, int] = {}
+    box_of: dict[int, int] = {}
+    counts: dict[int, Counter[str]] = {}
+    for index, state in model.states().items():
+        step, bracket, _ = model.tasks[index].name.partition("[")
+        box_of[index] = firsts.setdefault(step, index) if step and bracket else index
+        shown = "reused" if index in model.reused else _COLORED_AS.get(state, state)
+        counts.setdefault(box_of[index], Counter())[shown] += 1
+    if len(counts) > TASKS_MAX:
         return None
     boxes: dict[int, _Box] = {}
-    for index, state in model.states().items():
-        name = model.tasks[index].name
-        counts = {"waiting" if state == "ready" else state: 1}
-        boxes[index] = _Box(name, f"{name[:200]} (task {index}): {state}", counts)
-    edges = {(one, index) for index in boxes for one in model.tasks[index].producers if one in boxes}
+    for index, states in counts.items():
+        task = model.tasks[index]
+        name, tip = task.name, f"{task.name[:200]} (task {index}): {next(iter(states))}"
+        if states.total() > 1:
+            name = f"{name.partition('[')[0]} ({states.total():,})"
+            tip = f"{name[:200]}: {_counts_text(states)}"
+        boxes[index] = _Box(name, model.all_groups[task.group].name, tip, states)
+    edges = {
+        (box_of[producer], box)
+        for index, box in box_of.items()
+        for producer in model.tasks[index].producers
+        if box_of.get(producer, box) != box
+    }
     if len(edges) > EDGES_MAX or max(columns_of(list(edges)).values(), default=0) >= COLUMNS_MAX:
         return None
     return boxes, edges
 
 
+def _counts_text(counts: dict[str, int]) -> str:
+    return ", ".join([f"{count:,} {state}" for state, count in counts.items()])
+
+
 def _groups_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]]:
     boxes: dict[int, _Box] = {}
+    reused = Counter([model.tasks[index].group for index in model.reused if index in model.tasks])
     for number, group in enumerate(model.all_groups):
-        counts = {state: getattr(group, state) for state in svg.STATE_COLORS if getattr(group, state)}
-        if counts:
-            facts = [f"{count:,} {state}" for state, count in counts.items()]
-            facts += [] if group.mean_s is None else [f"{seconds_text(group.mean_s)} each"]
-            boxes[number] = _Box(group.name, f"{group.name[:200]}: {', '.join(facts)}", counts)
+        found = {**asdict(group), "done": group.done - reused[number], "reused": reused[number]}
+        if counts := {state: found[state] for state in svg.STATE_COLORS if found[state]}:
+            each = "" if group.mean_s is None else f", {seconds_text(group.mean_s)} each"
+            tip = f"{group.name[:200]}: {_counts_text(counts)}{each}"
+            boxes[number] = _Box(group.name, group.name, tip, counts)
     return boxes, {
         (one, other) for one, other in model.edges if one != other and {one, other} <= boxes.keys()
     }
@@ -120,27 +158,20 @@ def _edge(
 
 def _task_box(box: _Box, frame: tuple[float, float, float, float]) -> list[str]:
     x, y, width, height = frame
-    return [
-        f"<g><title>{svg.escape(box.tip)}</title>",
-        svg.rect(frame, f"is-{next(iter(box.counts))} box", more=' rx="6"'),
-        svg.text(x + width / 2, y + height / 2 + 4, svg.shortened(box.name, width - 14), anchor="middle"),
-        "</g>",
-    ]
+    return [svg.text(x + width / 2, y + height / 2 + 4, svg.shortened(box.name, width - 14), anchor="middle")]
 
 
 def _group_box(box: _Box, frame: tuple[float, float, float, float]) -> list[str]:
     x, y, width, _ = frame
-    state = next(one for one in ("failed", "running", "waiting", "cancelled", "done") if one in box.counts)
     total = sum(box.counts.values())
+    done = box.counts.get("done", 0) + box.counts.get("reused", 0)
     elements = [
-        f"<g><title>{svg.escape(box.tip)}</title>",
-        svg.rect(frame, f"is-{state} box", more=' rx="8"'),
         svg.text(x + 10, y + 19, svg.shortened(box.name, width - 28), "strong"),
-        svg.text(x + 10, y + 35, f"{box.counts.get('done', 0):,} of {total:,} done", "muted"),
+        svg.text(x + 10, y + 35, f"{done:,} of {total:,} done", "muted"),
     ]
     left, room = x + 10, width - 20 - 2 * len(box.counts)
     for name, count in box.counts.items():
         share = 2 + room * count / total  # one failure among thousands still shows
         elements.append(svg.rect((left, y + 43, share, 6), f"is-{name} solid"))
         left += share
-    return [*elements, "</g>"]
+    return elements

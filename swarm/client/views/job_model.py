@@ -11,13 +11,14 @@ import functools
 import math
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, final
 
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUN_FETCHED, RUN_LOST, RUNS_MAX
 from swarm.scheduler.jobs.stages import OTHERS, STAGES_MAX, stage_name
 from swarm.scheduler.jobs.task_states import STATE_NAMES
+from swarm.wire.job_part import NOT_REUSED
 
 COLORS: Final = 10
 GROUPS_MAX: Final = STAGES_MAX
@@ -50,6 +51,11 @@ class Group:
     def mean_s(self) -> float | None:
         """Seconds that one of them took, None before the first has ended."""
         return self.run_s / self.runs if self.runs else None
+
+    def add(self, other: Group) -> None:
+        """Count the tasks of another group too."""
+        for name in ("total", "waiting", "running", "done", "failed", "cancelled", "runs", "run_s"):
+            setattr(self, name, getattr(self, name) + getattr(other, name))
 
 
 class TaskRow(NamedTuple):
@@ -146,6 +152,8 @@ class JobModel:
         edges: (group, group that uses it) -> how many inputs there are of that kind.
         nodes: what each node ran, by its id.
         troubled: task -> its first attempt that failed or was lost.
+        reused: the tasks that have an earlier job's result.
+        not_reused: why others run that had succeeded before, by task.
         undrawn: runs that are not in `nodes`: the oldest of very many, and those of older releases.
         now: the leader's clock.
     """
@@ -169,6 +177,9 @@ class JobModel:
         self.nodes: dict[bytes, NodeRuns] = {}
         self.troubled: dict[int, int] = {}
         self._last_runs: dict[int, tuple[Run, NodeRuns]] = {}
+        self.reused: set[int] = set()
+        self.not_reused: dict[int, str] = {}
+        self._held: dict[int, str] = {}
         self.undrawn = 0
 
     def refresh(self, call: Callable[[str, dict[str, Any]], Any]) -> JobModel:
@@ -195,7 +206,7 @@ class JobModel:
             self.undrawn = page["dropped"]
         self._job, self._cursor, self.now = answer["id"], [page["view"], *page["next"]], page["now"]
         self.summary = {
-            key: value for key, value in answer.items() if key not in ("id", "history", "running")
+            key: value for key, value in answer.items() if key not in ("id", "history", "running", "held")
         }
         self._take_tasks(page["tasks"])
         self._take_runs(page)
@@ -203,7 +214,13 @@ class JobModel:
             return True
         self._take_running(answer.get("running", []))
         self._states, self._indexes = page["states"], page["indexes"] or range(len(page["states"]))
+        self.reused = set(page.get("reused", ()))
+        self._held = dict(answer.get("held", ()))
+        self.not_reused = {task: why for why, tasks in page.get(NOT_REUSED, {}).items() for task in tasks}
         self._count(page["forgotten"])
+        # An offer is decided when the task's inputs exist.
+        decided = [task for task in page.get("offered", ()) if task in self._last_runs]
+        self.not_reused |= dict.fromkeys(decided, "their inputs have changed")
         return False
 
     @property
@@ -212,21 +229,10 @@ class JobModel:
         return [group for group in self.all_groups if group.total]
 
     @property
-    def fraction(self) -> float:
-        """The share of the tasks that are done or have failed, from 0 to 1."""
-        counts = self.summary.get("tasks", {})
-        return float((counts["done"] + counts["failed"]) / counts["total"]) if counts.get("total") else 0.0
-
-    @property
     def task_counts(self) -> dict[str, int]:
         """The counts of the job's real tasks, which are chunks where the summary counts items."""
         counts: dict[str, int] = self.summary.get("chunks", self.summary["tasks"])
         return counts
-
-    @property
-    def left_s(self) -> float | None:
-        """Estimated seconds until the tasks submitted so far have ended; None when there is no telling."""
-        return self.summary.get("left_s")
 
     def span(self) -> tuple[float, float]:
         """Return when the first run or download began and the last one ended, by the leader's clock."""
@@ -242,7 +248,9 @@ class JobModel:
     def states(self) -> dict[int, str]:
         """Return the state of each task that the leader still has, by index."""
         pairs = zip(self._indexes, self._states, strict=True)
-        return {index: STATE_NAMES[state] for index, state in pairs if index in self.tasks}
+        return {
+            index: self._held.get(index, STATE_NAMES[state]) for index, state in pairs if index in self.tasks
+        }
 
     def task_rows(self, among: Mapping[int, str]) -> list[dict[str, Any]]:
         """Return some tasks with the main fields of ``swarm job --json``.
@@ -254,17 +262,17 @@ class JobModel:
         for index, state in among.items():
             task, last = self.tasks[index], running.get(index) or self._last_runs.get(index)
             row = {"task": index, "number": task.number, "name": task.name, "state": state}
+            if index in self.reused:
+                row["is_reused"] = True
+            elif index in self.not_reused:
+                row["not_reused"] = self.not_reused[index]
             if last is None:
                 rows.append({**row, "node": "", "attempts": 0, "duration_s": 0.0})
             else:
                 run, node = last
-                rows.append({**row, "node": node.name, "attempts": run.attempt, "duration_s": run.duration_s})
+                took_s = None if state == "frozen" else run.duration_s  # only its node knows
+                rows.append({**row, "node": node.name, "attempts": run.attempt, "duration_s": took_s})
         return rows
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the summary with ``fraction``, ``left_s`` and ``groups``."""
-        groups = [{**asdict(group), "mean_s": group.mean_s} for group in self.groups]
-        return {**self.summary, "fraction": self.fraction, "left_s": self.left_s, "groups": groups}
 
     def _group(self, name: str) -> int:
         """Return the number of a task's group, which keeps the whole name while its tasks agree on one."""

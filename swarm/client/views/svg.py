@@ -28,6 +28,7 @@ PALETTE: Final = (
 """Of groups of tasks; none is red, which means failure."""
 STATE_COLORS: Final = {
     "done": "#3fa66b",
+    "reused": "#2aa7b0",
     "running": "#3d8fe8",
     "waiting": "#9aa3b0",
     "failed": "#e5484d",

@@ -110,7 +110,7 @@ class KeyService:
             self.ring.inherit(remembered_devices(rows))
 
     def on_member_changed(self) -> None:
-        """Take that a member has come or said goodbye."""
+        """Take that a member has come or gone."""
         self._pause.deadline = min(self._pause.deadline, trio.current_time() + LOOK_INTERVAL_S)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:

@@ -442,6 +442,9 @@ class Keyring:
     def _advance(self, now: float) -> None:
         """Take every step that can be taken now."""
         self.devices.age(self._there, now)
+        if self.devices.has_loss:
+            self.devices.has_loss = False
+            self._keep_within(self._config.beacon_s)
         if self.devices.has_news:
             self.devices.has_news = False
             self._keep_at = now

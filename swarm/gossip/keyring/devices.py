@@ -7,6 +7,7 @@ present for less than `KeyringConfig.lasting_s` in all, drops off by itself.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Final, final
@@ -65,6 +66,7 @@ class Devices:
         by_id: the devices, removed ones included.
         has_news: a device came, changed its name or release, or was removed or readmitted, since this was
             set to False.
+        has_loss: a device went since then; that is worth writing down, but every node sees it by itself.
     """
 
     def __init__(self, me: NodeId, config: KeyringConfig, now: float) -> None:
@@ -72,9 +74,12 @@ class Devices:
         self._config: Final = config
         self.by_id: Final[dict[NodeId, Device]] = {}
         self.has_news = False
+        self.has_loss = False
         self._aged_at = now
         self._aged_at_wall_s = 0.0
         self._wall_offset_s = 0.0
+        self._present: set[NodeId] = set()
+        self._woke_at = -math.inf
 
     def listed(self) -> list[NodeId]:
         """Return the devices that may be given a new key."""
@@ -95,6 +100,15 @@ class Devices:
                 self.merge(member.node_id, Device(seen_at=wall_s))
             if device := self.by_id.get(member.node_id):
                 self._describe(device, member)
+        if now - self._aged_at > 3 * self._config.beacon_s:
+            self._woke_at = now
+        present = {member.node_id for member in members if member.state in PRESENT}
+        # A host that has just woken cannot tell when the others went.
+        if now - self._woke_at > 3 * _AGE_STEP_S:
+            for node_id in (self._present - present) & self.by_id.keys():
+                self.by_id[node_id].seen_at = max(self.by_id[node_id].seen_at, wall_s - _AGE_STEP_S)
+                self.has_loss = True
+        self._present = present
         self._wall_offset_s = wall_s - now
 
     def age(self, present: Container[NodeId], now: float) -> None:

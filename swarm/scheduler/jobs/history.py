@@ -13,7 +13,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId, short
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
 from swarm.wire.codec import Body
-from swarm.wire.facts import Completion
+from swarm.wire.facts import REUSED, Completion
 
 RUN: Final = struct.Struct("<IHHHHBdfff")
 """Task, attempt, name, node, slot, outcome, end (Unix time of the node; 0 if it did not tell), duration, and
@@ -45,6 +45,8 @@ class History:
         dropped: how many runs came before those.
         run_s: by node, the seconds of the runs whose outcomes count, dropped ones too; not archived.
         run_counts: by node, how many those are.
+        first_end_at: when the first of those was reported; -1 before.
+        offered, reused: the tasks that were offered an earlier job's result, and those that have it.
         names, nodes: what the numbers in the rows stand for.
         node_names: of nodes, as an archive recorded them.
         lags: by node, what turns its Unix time into the leader's monotonic time: the least delay with which
@@ -59,6 +61,9 @@ class History:
         self.dropped = 0
         self.run_s: Final[dict[NodeId, float]] = {}
         self.run_counts: Final[dict[NodeId, int]] = {}
+        self.first_end_at = -1.0
+        self.offered: Final[set[int]] = set()
+        self.reused: Final[set[int]] = set()
         self.names: Final[dict[str, int]] = {}
         self.nodes: Final[dict[NodeId, int]] = {}
         self.node_names: Final[dict[NodeId, str]] = {}
@@ -70,8 +75,12 @@ class History:
     def note_completion(self, task: Task, completion: Completion, now: float) -> None:
         """Take a run that has ended; to be called before the job takes it."""
         node, ended_at = completion.node, completion.ended_at
+        if node == REUSED:
+            self.offered.add(task.index)
         if not ended_at and not completion.duration_s:
-            return  # a cancellation
+            return  # a cancellation, or an offer
+        if self.first_end_at < 0:
+            self.first_end_at = now
         if ended_at and task.running.get(completion.attempt) == node:
             known = self.lags.get(node)
             if known is None or now - ended_at < known:
@@ -79,7 +88,7 @@ class History:
         self._add(
             RUN.pack(
                 task.index,
-                min(completion.attempt, UNLISTED),
+                min(self.run_number(task.index, completion.attempt), UNLISTED),
                 self._name_number(task.spec.name),
                 self._node_number(node),
                 min(completion.slot, UNLISTED),
@@ -93,6 +102,10 @@ class History:
 
     def note_accepted(self, task: Task) -> None:
         """Count the run that has just ended a task, unless it has only made a lost result again."""
+        if task.ran_on == REUSED:
+            self.reused.add(task.index)
+        elif self.reused:
+            self.reused.discard(task.index)
         if task.lost is None and task.duration_s:
             node = task.ran_on
             self.run_s[node] = self.run_s.get(node, 0.0) + min(task.duration_s, SECONDS_MAX)
@@ -113,6 +126,10 @@ class History:
             return
         if name in self.forgotten or len(self.forgotten) < NAMES_MAX:
             self.forgotten.setdefault(name, [0, 0])[0 if task.state == DONE else 1] += 1
+
+    def run_number(self, task: int, attempt: int) -> int:
+        """Return which run of a task an attempt is: an offer takes the first number, and runs nothing."""
+        return max(0, attempt - 1) if task in self.offered else attempt
 
     def count(self) -> int:
         """Return how many runs there have been."""

@@ -73,7 +73,7 @@ class Completions:
         self._touched[job_id] = True
         key = (job_id, task.index, completion.attempt)
         if is_live or not self._dispatcher.has_given(completion.node, key):
-            self._dispatcher.end_attempt(completion.node, key)
+            self._dispatcher.end_attempt(completion.node, key, now)
         else:  # an earlier leader gave that node the same number: what it has now is of no use
             self._dispatcher.cancel(job, task.index, completion.attempt, completion.node)
         job.note_attempt(task, completion.attempt)

@@ -14,7 +14,7 @@ from swarm.core.resources import resource_words, whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_graph import producers_of
-from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
+from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, STATE_NAMES, WAITING, Task
 from swarm.scheduler.placement import decisions
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import is_refused_by_all
@@ -73,6 +73,17 @@ class Explainer:
             self._of_class[task.klass] = self._why_no_room(task.spec.options)
         return self._why_held(task) or self._of_class[task.klass]
 
+    def state(self, task: Task) -> str:
+        """Return the state of a task as people see it."""
+        if task.is_final():
+            return STATE_NAMES[task.state]
+        if not task.running:
+            return "suspended" if task.index in self._job.suspended_tasks else STATE_NAMES[task.state]
+        return "frozen" if all([self._is_frozen(node) for node in task.running.values()]) else "running"
+
+    def _is_frozen(self, node: NodeId) -> bool:
+        return node in self._workers and self._workers[node].is_frozen
+
     def _name(self, node: NodeId) -> str:
         return name_of(node, self._names)
 
@@ -101,6 +112,8 @@ class Explainer:
     def _why_running(self, task: Task) -> str:
         attempts = sorted(task.running)
         node = task.running[attempts[0]]
+        if len(attempts) == 1 and self._is_frozen(node):
+            return f"{self._name(node)} is not computing: {self._workers[node].held}"
         if len(attempts) > 1:
             copy = self._name(task.running[attempts[-1]])
             return f"slow on {self._name(node)}, so a second copy runs on {copy}"

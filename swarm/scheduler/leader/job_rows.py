@@ -20,8 +20,8 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.job_part import ALLOWS_FAILURE, REUSE
-from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
+from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, REUSE
+from swarm.wire.messages import AUXILIARY, FAULT, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -35,6 +35,8 @@ LASTING: Final = (
     "usage",
     "calls",
     "is_map",
+    "reused",
+    FAULT,
     ALLOWS_FAILURE,
 )
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
@@ -52,13 +54,8 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
         job.items = (items[0], items[1])  # its client told them to an earlier leader
     row = summary_of(job, now)
     _add_dates(row, job, records.archived.wall_offset_s)
-    parent, path = parent_of(job.meta), job.meta.get("script")
-    if parent and META_KEY not in job.meta:
-        row["parent"], row["is_session"] = short(parent), job.is_session
-        if job.meta.get(AUXILIARY) is True:
-            row["is_auxiliary"] = True
-        if job.is_abandoned:
-            row["is_abandoned"] = True
+    path = job.meta.get("script")
+    _add_parent(row, job)
     if job.is_map():
         row["is_map"] = True
     row.update({ALLOWS_FAILURE: True} if ALLOWS_FAILURE in job.meta else {})
@@ -163,8 +160,24 @@ def _add_dates(row: dict[str, object], job: Job, wall_offset_s: float) -> None:
     row["submitted_at"], row["ended_at"] = round(submitted, 6) or None, round(ended, 6) or None
 
 
+def _add_parent(row: dict[str, object], job: Job) -> None:
+    parent = parent_of(job.meta)
+    if META_KEY in job.meta:
+        row["is_process"] = True
+    elif parent:
+        row["parent"], row["is_session"] = short(parent), job.is_session
+        if job.meta.get(AUXILIARY) is True:
+            row["is_auxiliary"] = True
+        if job.is_abandoned:
+            row["is_abandoned"] = True
+        if ALONE in job.meta:
+            row["is_detached"] = True
+
+
 def _add_reuse(row: dict[str, object], job: Job) -> None:
-    """Add what clients need to find the graphs that they may reuse."""
+    """Add how many tasks were reused, and what clients need to find the graphs that they may reuse."""
+    if job.history.reused:
+        row["reused"] = len(job.history.reused)
     if isinstance(job.meta.get(REUSE), dict):
         row[REUSE] = job.meta[REUSE]
     origins = job.meta.get("origins")

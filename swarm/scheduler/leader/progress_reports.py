@@ -8,15 +8,13 @@ from typing import Final, final
 from swarm.core.effects import Effect, Message
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.stages import OTHERS, STAGES_MAX
 from swarm.scheduler.leader.job_rows import is_script
-from swarm.scheduler.leader.time_left import is_working, left_by_pace_s, outlook_of, pool_calls_of
+from swarm.scheduler.leader.time_left import children_of, is_working, whole_outlook
 from swarm.scheduler.recovery.script_starts import restarts_of
 from swarm.scheduler.term import Term
 from swarm.wire.live import NO_TASK, STREAM_JOB_PROGRESS
-from swarm.wire.messages import AUXILIARY, WATCHED_OUTPUT
-from swarm.wire.processes import META_KEY
-from swarm.wire.progress import UNKNOWN_S, ProgressReport, Stage
+from swarm.wire.messages import WATCHED_OUTPUT
+from swarm.wire.progress import ProgressReport
 
 PAUSE_S: Final = 0.5
 PAUSE_NODE_S: Final = 0.01
@@ -77,41 +75,15 @@ class ProgressReports:
 
     def _report(self, job: Job, now: float) -> ProgressReport:
         workers = self._term.workers
-        stages: dict[str, Stage] = {}
-        left_s = UNKNOWN_S
-        is_lower_bound = False
-        family = self._with_descendants(job)
-        for member in family[1:] if is_script(job) else family:
-            outlook = outlook_of(member, workers, now)
-            for stage in outlook.stages:
-                name = stage.name if stage.name in stages or len(stages) < STAGES_MAX else OTHERS
-                stages.setdefault(name, Stage(name)).add(stage)
-            left_s = max(left_s, outlook.left_s)
-            is_open = not member.verdict and not all([stage.is_finished() for stage in outlook.stages])
-            is_lower_bound |= outlook.is_lower_bound or (is_open and outlook.left_s < 0)
-        if job.pool_calls[1] >= 0:
-            calls = stages["calls"] = pool_calls_of(job)
-            left_s = max(left_s, left_by_pace_s(calls, job, now))
+        outlook = whole_outlook(job, children_of(self._term.jobs), workers, now)
         facts = self._records.facts_of(job.job).of_task(job.task_count - 1) if is_script(job) else []
         return ProgressReport(
-            stages=list(stages.values()),
-            left_s=float(math.ceil(left_s)),
-            is_lower_bound=is_lower_bound,
+            stages=outlook.stages,
+            left_s=outlook.left_s,
+            is_lower_bound=outlook.is_lower_bound,
             leader=self._me,
             nodes={node: self._term.names.get(node, "") for node in workers},
             departed=self._departed,
             working_count=len([worker for worker in workers.values() if is_working(worker)]),
             restarts=restarts_of(facts),
         )
-
-    def _with_descendants(self, job: Job) -> list[Job]:
-        """Return a job and the jobs that its tasks have submitted, without those of replaced attempts."""
-        children: dict[JobId, list[Job]] = {}
-        for other in self._term.jobs.values():
-            is_work = other.meta.get(AUXILIARY) is not True and META_KEY not in other.meta
-            if other.script and is_work and not other.is_abandoned and not other.is_loading:
-                children.setdefault(other.script, []).append(other)
-        family = [job]
-        for member in family:  # which grows meanwhile
-            family.extend(children.pop(member.job, []))
-        return family

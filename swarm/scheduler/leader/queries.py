@@ -15,7 +15,7 @@ from swarm.scheduler.leader.step_rows import step_rows
 from swarm.scheduler.leader.subscriptions import Watches, details_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.task_inputs import task_with_inputs
-from swarm.scheduler.leader.time_left import time_left_s
+from swarm.scheduler.leader.time_left import children_of, whole_outlook
 from swarm.scheduler.leader.timeline import costs_of, history_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
@@ -52,7 +52,8 @@ def answer_question(
         listed, script = [job for job in jobs.values() if job.parts_added or job.meta], args.get("script")
         if isinstance(script, str):
             listed = [job for job in listed if job.meta.get("parent") == script or short(job.job) == script]
-        return (True, [_listed(job, records, watches, dispatcher, now) for job in listed])
+        children = children_of(jobs)
+        return (True, [_listed(job, children, records, watches, dispatcher, now) for job in listed])
     if op == "submitted":
         earlier = submitted(jobs, args)
         later = {
@@ -79,7 +80,7 @@ def answer_question(
     if op == "logs" and args.get("missed") is True:
         return (True, _misses_of(found, jobs, records, watches))
     if op in ("job", "logs"):
-        return _tell_tasks(found, records, watches, names, op, args, now, dispatcher)
+        return _tell_tasks(found, jobs, records, watches, names, op, args, now, dispatcher)
     return (
         _locate(found, records, args, is_sure)
         if op == "locate"
@@ -112,7 +113,7 @@ def _tell_results(
     if op == "again":
         first = args.get("first")
         first = first if isinstance(first, int) and first >= 0 else 0
-        value = again(job, records, cursor, first, args.get("split") is True)
+        value = again(job, records, cursor, first, args.get("split") is True, args.get("script") is True)
         return refused(value) if isinstance(value, str) else (True, value)
     return refused(f"unknown request {op!r}", CODE_USAGE)
 
@@ -157,17 +158,25 @@ def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> s
 
 
 def _listed(
-    job: Job, records: JobRecords, watches: Watches, dispatcher: Dispatcher | None, now: float
+    job: Job,
+    children: dict[JobId, list[Job]],
+    records: JobRecords,
+    watches: Watches,
+    dispatcher: Dispatcher | None,
+    now: float,
 ) -> dict[str, object]:
     row = row_of(job, records, now)
     row["reason"] = row["reason"] or watches.wait_for_client(job)
     if dispatcher is not None and not job.verdict and not job.is_loading:
-        row["left_s"] = time_left_s(job, dispatcher.workers, now)
+        outlook = whole_outlook(job, children, dispatcher.workers, now)
+        row["left_s"] = outlook.left_s if outlook.left_s > 0 else None
+        row["is_lower_bound"] = outlook.is_lower_bound
     return row
 
 
 def _tell_tasks(
     job: Job,
+    jobs: dict[JobId, Job],
     records: JobRecords,
     watches: Watches,
     names: dict[NodeId, str],
@@ -179,7 +188,8 @@ def _tell_tasks(
     """Answer "job" and "logs", of one task when it is given."""
     if op == "job" and "history" in args:
         page = history_of(job, args["history"], names, records.archived.wall_offset_s, now)
-        return (True, {**_listed(job, records, watches, dispatcher, now), "id": job.job, "history": page})
+        row = _listed(job, children_of(jobs), records, watches, dispatcher, now)
+        return (True, {**row, "id": job.job, "history": page})
     if op == "job" and "costs" in args:
         return (True, costs_of(job, args["costs"], names))
     if op == "job" and "calls" in args:

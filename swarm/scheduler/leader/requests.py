@@ -18,6 +18,7 @@ from swarm.scheduler.jobs.history import POOL_TIMES_BYTES_MAX
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import attempt_of
 from swarm.scheduler.leader.components import Components
+from swarm.scheduler.leader.explanations import Explainer
 from swarm.scheduler.leader.job_rows import submission_time
 from swarm.scheduler.leader.listings import LISTS
 from swarm.scheduler.leader.queries import (
@@ -30,7 +31,7 @@ from swarm.scheduler.leader.queries import (
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
-from swarm.scheduler.leader.timeline import running_of
+from swarm.scheduler.leader.timeline import held_of, running_of
 from swarm.scheduler.leader.usage import usage_of
 from swarm.scheduler.recovery.script_starts import record_pick_up
 from swarm.scheduler.recovery.takeover import Takeover
@@ -38,7 +39,7 @@ from swarm.scheduler.replication.drain import movable_scripts, only_on
 from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
 from swarm.scheduler.replication.snapshots import has_lost_segments
 from swarm.scheduler.term import TIMER_EXPIRE, TIMER_REQUESTS
-from swarm.wire.messages import ANSWER, INTENT_CANCEL, LEND
+from swarm.wire.messages import ANSWER, FAULT, INTENT_CANCEL, INTENT_END, LEND
 from swarm.wire.processes import META_KEY, PROCESS_OPS
 from swarm.wire.snapshots import is_segment
 
@@ -47,6 +48,7 @@ Answer: TypeAlias = tuple[bool, object]
 
 STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
 NO_ROOM: Final = "no room for a second copy of its results"
+FAULT_SIZE_MAX: Final = 500
 WAITING_MAX: Final = 10_000
 LOOK_S: Final = 0.2
 
@@ -182,6 +184,15 @@ class Requests:
             self._results.note_saved(job, now)
         return (True, None)
 
+    def answer_fault(self, asked: Request, now: float) -> Answer:
+        """Keep with the end of a job what its client has found wrong. The verdict stays as it is."""
+        job, text = find_job(self._jobs, asked.args.get("job")), asked.args.get(FAULT)
+        record = self._records.record(job.job) if isinstance(job, Job) else None
+        if isinstance(job, Job) and record is not None and record.ended and isinstance(text, str):
+            self._records.add_summary(job.job, {FAULT: text[:FAULT_SIZE_MAX]})
+            self._records.spread_intent(job.job, INTENT_END, record.ended, list(job.records))
+        return (True, None)
+
     def answer_only_on(self, asked: Request, now: float) -> Answer:
         """Answer what would be lost if a node left."""
         node = asked.args.get("node")
@@ -245,6 +256,8 @@ class Requests:
             job = find_job(self._jobs, args.get("job"))
             assert isinstance(job, Job), "there was an answer about it"
             value["running"] = running_of(job, self._dispatcher.workers, self._term.names)
+            explainer = Explainer(job, now, self._term.names, self._dispatcher)
+            value["held"] = held_of(job, explainer, self._dispatcher.workers)
             if "usage" not in value:  # it runs, or is a session
                 value["usage"] = usage_of(job, "script" in value, self._jobs, self._dispatcher)
         return (ok, value)
@@ -307,6 +320,7 @@ _ANSWERS: Final[dict[str, Callable[[Requests, Request, float], Answer]]] = {
     "items": Requests.answer_items,
     LEND: Requests.answer_lender,
     "saved": Requests.answer_saved,
+    FAULT: Requests.answer_fault,
     "only_on": Requests.answer_only_on,
     **dict.fromkeys(SUSPENDING_OPS, Requests.answer_intent),
     **dict.fromkeys(PROCESS_OPS, Requests.answer_process),

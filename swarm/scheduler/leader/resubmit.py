@@ -37,6 +37,7 @@ from swarm.wire.job_part import (
     options_untrusted,
 )
 from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, ENCODING_STEP, KIND_DATA, KIND_PROGRAM
+from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.wire.stacks import as_rest, is_freed
 
@@ -63,6 +64,7 @@ class _Plan:
             if it rests on a recomputed result.
         further: the other (task, output) that are needed; in the end those of tasks that do not run.
         runs: how many tasks do.
+        forced: a task that runs in any case, -1 for none.
         lost: the name of an argument that is needed and lost, "" for none.
     """
 
@@ -72,6 +74,7 @@ class _Plan:
         self.revisits: Final[list[int]] = []
         self.further: dict[tuple[int, int], bool] = {}
         self.runs, self.lost = 0, ""
+        self.forced = -1
 
     def is_made(self) -> bool:
         """Return whether no task is left to look at."""
@@ -92,7 +95,8 @@ class _Plan:
 
     def _look_at(self, job: Job, task: Task, records: JobRecords) -> None:
         spec, marks = task.spec, self.marks[task.index]
-        is_new = not marks & _RUNS and (task.state != DONE or self._is_lost(job, task, records))
+        is_open = task.state != DONE or task.index == self.forced
+        is_new = not marks & _RUNS and (is_open or self._is_lost(job, task, records))
         # What has tolerated a failure is stale too.
         if task.state in (DONE, FAILED) and (marks & _STALE or (is_new and not task.is_data)):
             for index in task.dependents:
@@ -135,7 +139,14 @@ class _Plan:
         return False
 
 
-def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: bool = True) -> object:
+def again(
+    job: Job,
+    records: JobRecords,
+    cursor: Cursor,
+    first: int,
+    may_split: bool = True,
+    reruns_script: bool = False,
+) -> object:
     """Return some tasks of a new job that does what an ended one did not, or why there is nothing to do.
 
     Args:
@@ -145,6 +156,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         first: number of the first task of the new job that is wanted.
         may_split: whether the client knows ``shift`` and ``sources``; else a task runs again of which more
             than the first output is needed.
+        reruns_script: the last task runs again although it is done: a graph of that script has failed.
 
     Returns:
         ``job``, ``name``, ``on_error``, ``priority`` and ``keep_s`` of the old job; in ``total`` how many
@@ -156,6 +168,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
     if refusal:
         return refusal
     plan = _plan_of(job, may_split, cursor.is_new and not first)
+    plan.forced = job.task_count - 1 if reruns_script else -1
     plan.advance(job, records, job.slice_tasks if cursor.is_paged else INDEX_MAX)
     if not plan.is_made():
         cursor.has_more = True
@@ -293,6 +306,8 @@ def _refusal(job: Job) -> str:
     name = short(job.job)
     if not job.verdict:
         return f"job {name} has not ended; wait for it, or `swarm cancel {name}`"
+    if META_KEY in job.meta:
+        return f"job {name} is an actor or a process; start it again from your program"
     if job.is_session:
         return f"job {name} is what a script submitted task by task; run the script again"
     if not job.has_all_parts():

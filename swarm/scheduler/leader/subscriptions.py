@@ -468,13 +468,15 @@ def details_of(
             "task": task.index,
             "number": number,
             "name": task.spec.name,
-            "state": _shown_task_state(job, task),
-            "attempts": task.attempts,
+            "state": explainer.state(task),
+            "attempts": job.history.run_number(task.index, task.attempts),
             "node": names.get(node, ""),
             "duration_s": round(task.duration_s, 6),
             "error": error,
             "why": why,
         }
+        if task.index in job.history.reused:
+            row["is_reused"] = True
         if task.is_settled:
             row["checkpointed"] = True
         if task.is_unsure:
@@ -487,6 +489,7 @@ def details_of(
             row["notes"] = watches.notes(job.job, task.index)
         if only is not None and task.failure is not None:
             row["traceback"] = task.failure.traceback
+            row["error_line"] = task.failure.summary() or error
         rows.append(row)
     details["tasks_detail"] = rows
     details["records"] = [names.get(node, short(node)) for node in job.records]
@@ -503,11 +506,6 @@ def _first_named(job: Job, named: str, first: int) -> int:
         if first <= lowest + (job.task_count - job.work_count if "#" in named else 0):
             found = min(found, max(first, lowest))
     return found
-
-
-def _shown_task_state(job: Job, task: Task) -> str:
-    is_held = task.index in job.suspended_tasks and not task.is_final() and not task.running
-    return "suspended" if is_held else STATE_NAMES[task.state]
 
 
 def _progress_of(told: bytes) -> tuple[float, str]:

@@ -13,13 +13,17 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.ids import NodeId
+from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.stages import OTHERS, STAGES_MAX, Outlook, stage_name
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
+from swarm.scheduler.leader.job_rows import is_script
 from swarm.scheduler.placement.node_deaths import begun_on
 from swarm.scheduler.workers import Worker
+from swarm.wire.facts import REUSED
+from swarm.wire.messages import AUXILIARY
+from swarm.wire.processes import META_KEY
 from swarm.wire.progress import UNKNOWN_S, Stage
 
 FRESH_S: Final = 0.4
@@ -28,23 +32,10 @@ FRESH_TASK_S: Final = 0.0003
 SHORT_S: Final = 0.02
 """Tasks with a lower mean go by the pace."""
 PACE_SHARE_MIN: Final = 0.02
-"""The share of the tasks that must have ended before the pace says more than the time to start them."""
-
-
-@final
-class _Mean:
-    """Of the durations of a stage, in seconds on a node of speed 1."""
-
-    def __init__(self) -> None:
-        self.sum_s = 0.0
-        self.count = 0
-
-    def add(self, seconds: float) -> None:
-        self.sum_s += seconds
-        self.count += 1
-
-    def seconds(self) -> float:
-        return self.sum_s / self.count if self.count else 0.0
+PACE_MIN_S: Final = 1.0
+"""The share of the tasks that must have ended, and for how long they must have been ending, for a pace."""
+GROWTH_MAX: Final = 2.0
+"""Overdue tasks raise the mean of their stage so many times at most: they may only wait for a process."""
 
 
 @final
@@ -61,18 +52,31 @@ class _Slots:
         used: list[tuple[float, float]] = []
         offered: list[tuple[float, float]] = []
         for worker in workers.values():
-            if is_working(worker):
-                offered.append((worker.slots, worker.speed))
-            for key in begun_on(worker):
+            if not is_working(worker):
+                continue
+            offered.append((worker.slots, worker.speed))
+            for key, began_at in starts_on(worker).items():
                 task = job.tasks.get(key[1]) if key[0] == job.job else None
                 if task is not None and not task.waiting_count:
-                    self.ran_s[task.index] = max(0.0, now - worker.given[key].began_at) * worker.speed
+                    self.ran_s[task.index] = max(0.0, now - began_at) * worker.speed
                     used.append((_cores_of(task), worker.speed))
         # While ready tasks wait, the job has all that tags, memory and other jobs leave to it.
         shares = used if job.ready_count else offered
         self.cores: Final[float] = sum([cores for cores, _ in shares], 0.0)
         power = sum([cores * speed for cores, speed in shares], 0.0)
         self.speed: Final[float] = power / self.cores if self.cores else 0.0
+
+
+def starts_on(worker: Worker) -> dict[AttemptKey, float]:
+    """Return when the attempts that a node has begun did so. A queued one began when another had ended."""
+    starts: dict[AttemptKey, float] = {}
+    ends = list(worker.end_times)
+    for key in reversed(begun_on(worker)):
+        given = worker.given[key]
+        starts[key] = max(given.since, given.began_at)
+        if given.began_at < 0 and ends:
+            starts[key] = max(given.since, ends.pop())
+    return starts
 
 
 def is_working(worker: Worker) -> bool:
@@ -90,7 +94,7 @@ def outlook_of(job: Job, workers: dict[NodeId, Worker], now: float) -> Outlook:
     outlook.is_lower_bound = False
     if job.tasks.packed_count or len(job.tasks) < job.task_count or job.items[0] >= 0:
         outlook.stages = [_whole_job(job)]
-        outlook.left_s = left_by_pace_s(outlook.stages[0], job, now)
+        outlook.left_s = _left_by_pace_s(outlook.stages[0], job, now)
     else:
         tasks = job.tasks.unpacked()
         outlook.fresh_until = now + FRESH_S + FRESH_TASK_S * len(tasks)
@@ -103,31 +107,55 @@ def outlook_of(job: Job, workers: dict[NodeId, Worker], now: float) -> Outlook:
     return outlook
 
 
-def time_left_s(job: Job, workers: dict[NodeId, Worker], now: float) -> float | None:
-    """Return the field ``left_s`` of a running job's row: None unless all its stages are measured."""
+def children_of(jobs: dict[JobId, Job]) -> dict[JobId, list[Job]]:
+    """Return the work that the tasks of each job have submitted, without that of replaced attempts."""
+    children: dict[JobId, list[Job]] = {}
+    for job in jobs.values():
+        is_work = job.meta.get(AUXILIARY) is not True and META_KEY not in job.meta
+        if job.script and is_work and not job.is_abandoned and not job.is_loading:
+            children.setdefault(job.script, []).append(job)
+    return children
+
+
+def whole_outlook(
+    job: Job, children: dict[JobId, list[Job]], workers: dict[NodeId, Worker], now: float
+) -> Outlook:
+    """Return the stages and the time left of a job with all that its tasks have submitted."""
+    family = [job]
+    for member in family:  # which grows meanwhile
+        family.extend([child for child in children.get(member.job, []) if child is not job])
+    whole = Outlook()
+    stages: dict[str, Stage] = {}
+    for member in family[1:] if is_script(job) else family:
+        outlook = outlook_of(member, workers, now)
+        for stage in outlook.stages:
+            name = stage.name if stage.name in stages or len(stages) < STAGES_MAX else OTHERS
+            stages.setdefault(name, Stage(name)).add(stage)
+        whole.left_s = max(whole.left_s, outlook.left_s)
+        is_open = not member.verdict and not all([stage.is_finished() for stage in outlook.stages])
+        whole.is_lower_bound |= outlook.is_lower_bound or (is_open and outlook.left_s < 0)
     if job.pool_calls[1] >= 0:
-        left_s = left_by_pace_s(pool_calls_of(job), job, now)
-    else:
-        outlook = outlook_of(job, workers, now)
-        left_s = UNKNOWN_S if outlook.is_lower_bound else outlook.left_s
-    return None if left_s < 0 else round(left_s, 1)
+        calls = stages["calls"] = Stage("calls")
+        calls.done, calls.total = job.pool_calls
+        whole.left_s = max(whole.left_s, _left_by_pace_s(calls, job, now))
+    whole.stages = list(stages.values())
+    whole.left_s = float(math.ceil(whole.left_s))
+    return whole
 
 
-def pool_calls_of(script: Job) -> Stage:
-    """Return the calls of a script's pools, as the script has counted them."""
-    calls = Stage("calls")
-    calls.done, calls.total = script.pool_calls
-    return calls
+def _left_by_pace_s(counts: Stage, job: Job, now: float) -> float:
+    """Return the time left if the open tasks among `counts` end at the pace so far, or `UNKNOWN_S`.
 
-
-def left_by_pace_s(counts: Stage, job: Job, now: float) -> float:
-    """Return the time left if the open tasks among `counts` end at the pace so far, or `UNKNOWN_S`."""
-    ended = counts.done + counts.failed
-    is_started = ended >= max(1.0, PACE_SHARE_MIN * counts.total)
+    The pace counts from the first result, since processes and packages have to be started only once.
+    """
+    left = counts.total - counts.done - counts.failed
+    ended = counts.done + counts.failed - len(job.history.reused)
+    since = max(job.started_at, job.history.first_end_at)
+    is_started = ended >= max(1.0, PACE_SHARE_MIN * (ended + left)) and now - since >= PACE_MIN_S
     is_timed = job.started_at >= 0 and not job.verdict and not job.is_suspended and not job.stall
-    if not is_started or not is_timed or ended >= counts.total:
+    if not is_started or not is_timed or left <= 0:
         return UNKNOWN_S
-    return (now - job.started_at) * (counts.total - ended) / ended
+    return (now - since) * left / ended
 
 
 def _whole_job(job: Job) -> Stage:
@@ -169,8 +197,8 @@ def _estimate(job: Job, tasks: list[Task], workers: dict[NodeId, Worker], now: f
     means = _stage_means(job, tasks, workers, slots)
     if not means or not slots.speed:
         return
-    if max([mean.seconds() for mean in means.values()]) < SHORT_S and max([0.0, *slots.ran_s.values()]) < 1:
-        outlook.left_s = left_by_pace_s(_whole_job(job), job, now)
+    if max(means.values()) < SHORT_S and max([0.0, *slots.ran_s.values()]) < 1:
+        outlook.left_s = _left_by_pace_s(_whole_job(job), job, now)
         return
     durations_s: dict[int, float] = {}
     unmeasured_count = 0
@@ -181,7 +209,7 @@ def _estimate(job: Job, tasks: list[Task], workers: dict[NodeId, Worker], now: f
         if mean is None:
             unmeasured_count += 1
         else:  # one that is overdue needs as long again as it is overdue
-            durations_s[task.index] = abs(mean.seconds() - slots.ran_s.get(task.index, 0.0)) / slots.speed
+            durations_s[task.index] = abs(mean - slots.ran_s.get(task.index, 0.0)) / slots.speed
     if unmeasured_count < len(durations_s):
         outlook.left_s = _makespan_s(tasks, durations_s, slots.cores)
         outlook.is_lower_bound = unmeasured_count > 0
@@ -189,20 +217,27 @@ def _estimate(job: Job, tasks: list[Task], workers: dict[NodeId, Worker], now: f
 
 def _stage_means(
     job: Job, tasks: list[Task], workers: dict[NodeId, Worker], slots: _Slots
-) -> dict[str, _Mean]:
-    """Return the mean duration of each stage that has a finished task."""
+) -> dict[str, float]:
+    """Return the mean duration of each stage that has run a task, in seconds on a node of speed 1."""
     names = job.outlook.stage_names
-    means: dict[str, _Mean] = {}
+    samples: dict[str, list[float]] = {}
     for task in tasks:
-        if task.state == DONE and not task.is_data:
+        if task.state == DONE and not task.is_data and task.ran_on != REUSED:
             worker = workers.get(task.ran_on)
             speed = slots.speed if worker is None else worker.speed
-            means.setdefault(names[task.spec.name], _Mean()).add(task.duration_s * speed)
-    # The short tasks of a stage finish first, so overdue ones count as well.
+            samples.setdefault(names[task.spec.name], []).append(task.duration_s * speed)
+    running: dict[str, list[float]] = {}
     for index, ran_s in slots.ran_s.items():
-        mean = means.get(names.get(job.tasks[index].spec.name, ""))
-        if mean is not None and ran_s > mean.seconds():
-            mean.add(2 * ran_s - mean.seconds())
+        running.setdefault(names.get(job.tasks[index].spec.name, ""), []).append(ran_s)
+    means: dict[str, float] = {}
+    first_count = math.ceil(slots.cores)
+    for name, durations_s in samples.items():
+        # The first task in each process also loads the modules.
+        later_s = durations_s[first_count:] if len(durations_s) >= 2 * first_count else durations_s
+        mean_s = sum(later_s, 0.0) / len(later_s)
+        # The short tasks of a stage finish first, so overdue ones count as well.
+        later_s = later_s + [2 * ran_s - mean_s for ran_s in running.get(name, []) if ran_s > mean_s]
+        means[name] = min(sum(later_s, 0.0) / len(later_s), GROWTH_MAX * mean_s)
     return means
 
 

@@ -14,8 +14,10 @@ from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.history import RUN
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_table import ANY
-from swarm.scheduler.placement.node_deaths import begun_on
+from swarm.scheduler.leader.explanations import Explainer
+from swarm.scheduler.leader.time_left import starts_on
 from swarm.scheduler.workers import Worker
+from swarm.wire.job_part import NOT_REUSED
 
 TASKS_PAGE: Final = 5000
 """Tasks and inputs in one answer, about; an answer holds up the leader."""
@@ -44,6 +46,9 @@ def history_of(
     if next_task >= job.task_count and next_run == history.count():
         page["states"] = job.tasks.states()
         page["indexes"] = None if len(job.tasks) == job.task_count else job.tasks.indexes()
+        page["reused"] = sorted(history.reused)
+        page["offered"] = sorted(history.offered - history.reused)
+        page[NOT_REUSED] = job.meta.get(NOT_REUSED, {})
         page["forgotten"] = dict(history.forgotten)
     return page
 
@@ -70,15 +75,23 @@ def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, obj
     return page
 
 
+def held_of(job: Job, explainer: Explainer, workers: dict[NodeId, Worker]) -> list[object]:
+    """Return [task, state] of those that may be suspended or frozen, which ``states`` does not tell."""
+    frozen = [key for worker in workers.values() if worker.is_frozen for key in worker.given]
+    indexes = {*job.suspended_tasks, *[key[1] for key in frozen if key[0] == job.job]}
+    tasks = job.tasks.read([index for index in sorted(indexes) if index in job.tasks])
+    return [[task.index, explainer.state(task)] for task in tasks]
+
+
 def running_of(job: Job, workers: dict[NodeId, Worker], names: dict[NodeId, str]) -> list[object]:
     """Return [task, attempt, node, its name, since when] of the attempts that nodes have probably begun."""
     rows: list[object] = []
     for worker in workers.values():
-        for key in begun_on(worker):
+        for key, since in starts_on(worker).items():
             task = job.tasks.get(key[1]) if key[0] == job.job else None
             if task is not None and not task.waiting_count:
-                since = worker.given[key].since
-                rows.append([key[1], key[2], worker.node, names.get(worker.node, ""), since])
+                attempt = job.history.run_number(key[1], key[2])
+                rows.append([key[1], attempt, worker.node, names.get(worker.node, ""), since])
     return rows
 
 

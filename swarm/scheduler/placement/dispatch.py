@@ -203,12 +203,13 @@ class Dispatcher:
         worker = self.workers.get(node)
         return worker is not None and attempt in worker.given
 
-    def end_attempt(self, node: NodeId, attempt: AttemptKey) -> None:
-        """Take that an attempt has ended on a node."""
+    def end_attempt(self, node: NodeId, attempt: AttemptKey, now: float = 0.0) -> None:
+        """Take that an attempt has ended on a node; `now` serves only the time left."""
         worker = self.workers.get(node)
         if worker is not None:
             worker.take_back(attempt)
             worker.ended_count += 1
+            worker.end_times.append(now)
 
     def observe(self, job: Job, task: Task, completion: Completion) -> None:
         """Learn from a success."""

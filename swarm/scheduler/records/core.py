@@ -74,6 +74,7 @@ from swarm.wire.job_part import JobPart, job_part_untrusted
 from swarm.wire.lent_calls import lent_bytes, lent_sizes, stub_of
 from swarm.wire.messages import (
     FACTS,
+    FAULT,
     INTENT_CANCEL,
     INTENT_CLOSE,
     INTENT_END,
@@ -396,11 +397,13 @@ class JobRecords:
         self._effects.extend([Message(node, JOB_INTENT, fields) for node in holders if node != self._me])
 
     def add_summary(self, job: JobId, summary: dict[str, object]) -> None:
-        """Keep the summary of an ended job; it travels with the end."""
+        """Keep the summary of an ended job; it travels with the end. Only a `FAULT` is added later."""
         record = self._records.get(job)
-        if record is not None and summary and not record.summary:
-            record.summary = summary
-            self._effects.append(Persist(TABLE_INTENTS, job + SUMMARY_KEY, pack(summary), False))
+        if record is None or not summary:
+            return
+        if not record.summary or (FAULT in summary and FAULT not in record.summary):
+            record.summary = {**summary, **record.summary}
+            self._effects.append(Persist(TABLE_INTENTS, job + SUMMARY_KEY, pack(record.summary), False))
 
     def add_completion(self, job: JobId, completion: Completion, is_first_hand: bool = False) -> bool:
         """Keep a completion as a fact, on disk when this node keeps the record; return whether it is new.

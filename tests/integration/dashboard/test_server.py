@@ -121,6 +121,13 @@ def test_the_plain_page_escapes_names(url):
     assert "phone-4" in page
 
 
+def test_a_head_request_gets_a_line_and_no_traceback(url, capfd):
+    assert fetch(url, f"/?token={token_of(url)}", "HEAD")[0] == 405
+    assert fetch(url, "/", "HEAD")[0] == 401
+    assert fetch(url, f"/?token={token_of(url)}")[0] == 200
+    assert capfd.readouterr().err == ""
+
+
 def test_read_only_refuses_every_action():
     mesh = GeneratedMesh(1)
     with served(mesh, is_read_only=True) as url:

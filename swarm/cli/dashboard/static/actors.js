@@ -3,9 +3,8 @@
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { act, confirmThen, store } from "./store.js";
-import { badge, button, empty, moreThan, search, table, topicError, waiting } from "./widgets.js";
+import { badge, button, empty, pageOf, pager, search, table, topicError, waiting } from "./widgets.js";
 
-const LISTED_MAX = 200;
 const filter = { search: "" };
 
 const isLive = (row) => ["waiting", "running", "restarting"].includes(row.state);
@@ -45,8 +44,8 @@ export function view() {
   return [
     h(".toolbar", h("h1.grow", "Actors and processes"), search(filter, "Filter actors")),
     topicError() || (!all && waiting()),
-    found.length > 0 && table(COLUMNS, found.slice(0, LISTED_MAX), { key: (row) => row.pid, link }),
-    moreThan(LISTED_MAX, found.length),
+    found.length > 0 && table(COLUMNS, pageOf(filter, found), { key: (row) => row.pid, link }),
+    pager(filter, found.length),
     all && !found.length && (all.length ? empty("No actor matches.") : empty("No actors. Start one with ", h("code", "mesh.actor(Class)"), ".")),
   ];
 }

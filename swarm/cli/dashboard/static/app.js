@@ -88,7 +88,9 @@ function render() {
     h(".alerts", { role: "alert" }, trouble && h("p.banner", trouble)),
     h("main", { key: subject, tabindex: -1, class: (store.link === "lost" || store.view?.attached === "") && "stale" },
       store.view ? tab.view(args) : waiting("Searching for nodes…")),
-    h(".toasts", { role: "alert" }, store.notice && h("p.card.pair", h("span.grow", store.notice), button("Dismiss", () => notify(""), { class: "small" }))),
+    h(".toasts", { role: "alert" },
+      store.pending.size > 0 && h("p.card.pair", h("span.spinner"), "Waiting for the mesh…"),
+      store.notice && h("p.card.pair", { class: store.isTrouble && "trouble" }, h("span.grow", store.notice), button("Dismiss", () => notify(""), { class: "small" }))),
     dialog());
   const shownBefore = document.querySelector("main");
   patch(document.getElementById("app"), page.children);

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { act, change, notify, store } from "./store.js";
+import { act, change, notify, store, url } from "./store.js";
 import { chosenFiles, droppedFiles, upload } from "./uploads.js";
 import { badge, button, compare, empty, isPresent, meter, terminal, topicError } from "./widgets.js";
 
@@ -46,6 +46,7 @@ export function merge(before, message) {
         else output.push([stream, text]);
       }
       let size = output.reduce((sum, [, text]) => sum + text.length, 0);
+      target.is_cut ||= earlier?.targets[index].is_cut || size > OUTPUT_SIZE_MAX || output.length > 500;
       while (size > OUTPUT_SIZE_MAX || output.length > 500) size -= output.shift()[1].length;
       target.output = output;
     });
@@ -209,6 +210,7 @@ function targetPanel(run, target) {
       h("span.grow"),
       target.state === "running" && run.targets.length > 1 && button("Stop here", stop, { class: "small", "aria-label": `Stop on ${target.name}` })),
     target.note && h("p", { class: target.state === "failed" ? "bad" : "muted" }, target.note),
+    target.is_cut && h("p.note", "This is the end of the output. ", h("a", { href: url("api/log", { job: target.job }), target: "_blank" }, "Open the log"), ", which has the last 1 MiB."),
     (target.output.length > 0 || target.state === "running") && terminal(`Output of ${target.name}`,
       target.output.map(([stream, text]) => h("span", { class: stream === 2 && "stderr" }, format.plain(text)))));
 }

@@ -1,10 +1,10 @@
-// The tab Events: joins, losses and elections.
+// The tab Events: joins, losses, elections and changes.
 
 import { h } from "./dom.js";
 import { store } from "./store.js";
-import { badge, choice, empty, search, table, topicError, waiting } from "./widgets.js";
+import { badge, choice, empty, pageOf, pager, search, table, topicError, waiting } from "./widgets.js";
 
-const KINDS = { "": [], joins: ["join"], losses: ["loss", "suspect", "leave", "quarantine"], elections: ["election"] };
+const KINDS = { "": [], joins: ["join"], losses: ["loss", "suspect", "leave", "quarantine"], elections: ["election"], changes: ["change"] };
 const filter = { search: "", kind: "" };
 const times = new Intl.DateTimeFormat([], { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 
@@ -23,11 +23,12 @@ export function view() {
     && `${event.node} ${event.text}`.toLowerCase().includes(filter.search.toLowerCase()));
   return [
     h(".toolbar",
-      h("h1", "Events"),
-      h("span.muted.grow", all && `as ${store.topic.witness} logged them`),
+      h("h1.grow", "Events"),
       search(filter, "Filter events"),
-      choice("Kind", Object.keys(KINDS).map((kind) => [kind, kind || "All"]), filter.kind, (kind) => (filter.kind = kind))),
+      choice("Kind", Object.keys(KINDS).map((kind) => [kind, kind || "All"]), filter.kind, (kind) => Object.assign(filter, { kind, first: 0 }))),
     topicError() || (!all && waiting()),
-    all && (found.length ? table(COLUMNS, found) : empty("No event matches.")),
+    all && (found.length ? table(COLUMNS, pageOf(filter, found)) : empty("No event matches.")),
+    pager(filter, found.length),
+    store.topic?.missing?.length > 0 && h("p.note", `Events that only ${store.topic.missing.join(", ")} has logged appear when it answers again.`),
   ];
 }

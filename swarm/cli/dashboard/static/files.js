@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { store } from "./store.js";
-import { empty, table, topicError, waiting } from "./widgets.js";
+import { empty, pager, table, topicError, waiting } from "./widgets.js";
 
 const link = (path) => `#/files/${encodeURIComponent(path)}`;
 
@@ -22,7 +22,7 @@ function copies(row) {
 }
 
 const COLUMNS = [
-  { title: "Name", class: "cut main", cell: (row) => (row.is_dir ? h("a.name", { href: link(row.path) }, `${row.name}/`) : row.name) },
+  { title: "Name", class: "prose", cell: (row) => (row.is_dir ? h("a", { href: link(row.path) }, `${row.name}/`) : row.name) },
   { title: "Size", class: "number", cell: (row) => (row.is_dir ? "" : format.bytes(row.size)) },
   { title: "Copies", class: "number", cell: copies },
 ];
@@ -33,14 +33,19 @@ function tiles(usage) {
   return h("section.tiles", { "aria-label": "All files" },
     tile("Size", format.bytes(usage.size), `in ${format.counted(usage.files, "file")}`),
     tile("Stored", format.bytes(usage.stored), "with all copies"),
-    tile("Missing copies", format.count(usage.missing), "of blocks", usage.missing ? "warning" : "muted"),
-    tile("Unreadable", format.count(usage.lost), "blocks", usage.lost ? "bad" : "muted"));
+    tile("Blocks that lack a copy", format.count(usage.missing), usage.missing > 0 && "see the column Copies", usage.missing ? "warning" : "muted"),
+    tile("Unreadable blocks", format.count(usage.lost), usage.lost > 0 && "swarm fs check names their files", usage.lost ? "bad" : "muted"));
 }
 
-export const wish = (args) => ({ topic: "files", path: folderOf(args) });
+let listing = {};
+
+export function wish(args) {
+  if (listing.path !== folderOf(args)) listing = { topic: "files", path: folderOf(args), first: 0 };
+  return listing;
+}
 
 export function view(args) {
-  const { usage, rows, has_more: hasMore } = store.topic ?? {};
+  const { usage, rows, found } = store.topic ?? {};
   const folder = folderOf(args);
   return [
     usage && tiles(usage),
@@ -49,7 +54,7 @@ export function view(args) {
       folder !== "/" && h("a", { href: link(folder.slice(0, folder.lastIndexOf("/")) || "/") }, "Up")),
     topicError() || (!rows && waiting()),
     rows?.length > 0 && table(COLUMNS, rows, { key: (row) => row.path }),
-    hasMore && h("p.note", "The folder has more; ", h("code", "swarm fs ls"), " lists all."),
+    pager(listing, found, undefined, false),
     rows?.length === 0 && empty("Nothing here. Add files with ", h("code", "swarm fs put"), "."),
   ];
 }

@@ -3,14 +3,15 @@
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { store } from "./store.js";
-import { badge, choice, empty, moreThan, progress, search, table, topicError, waiting } from "./widgets.js";
+import { badge, choice, empty, pager, progress, search, table, topicError, waiting } from "./widgets.js";
 
 const STATES = ["running", "suspended", "done", "failed", "cancelled"];
-const filter = { search: "", state: "" };
+const filter = { search: "", state: "", first: 0 };
 
 export const jobLink = (job) => `#/jobs/${job.job}`;
 export const jobName = (job) => job.name || job.job.slice(0, 8);
-export const timeLeft = (job) => (job.left_s == null ? null : `about ${format.duration(Math.max(1, Math.round(job.left_s)))} left`);
+const estimate = (job) => job.left_s != null && `${job.is_lower_bound ? "at least" : "about"} ${format.duration(job.left_s)}`;
+export const timeLeft = (job) => estimate(job) && `${estimate(job)} left`;
 const doneOf = ({ tasks }) => `${format.count(tasks.done)} / ${tasks.is_total_unknown ? "?" : format.count(tasks.total)}`;
 const failures = ({ tasks }) => tasks.failed > 0 && h("span.bad", ` · ${format.count(tasks.failed)} failed`);
 
@@ -37,7 +38,7 @@ const COLUMNS = [
   { title: "Submitted", class: "wide number", cell: (job) => format.date(job.submitted_at) },
   { title: "Ended", class: "wide number", cell: (job) => format.date(job.ended_at) },
   { title: "Time", class: "wide number", cell: (job) => format.duration(job.wall_s) },
-  { title: "Time left", class: "wide number", cell: (job) => job.left_s != null && format.duration(Math.max(1, Math.round(job.left_s))) },
+  { title: "Time left", class: "wide number", cell: estimate },
   { title: "Submitter", class: "wide cut", cell: (job) => job.submitter },
 ];
 
@@ -52,10 +53,10 @@ export function view() {
     h(".toolbar",
       h("h1.grow", "Jobs"),
       search(filter, "Filter jobs"),
-      choice("State", options, filter.state, (state) => (filter.state = state))),
+      choice("State", options, filter.state, (state) => Object.assign(filter, { state, first: 0 }))),
     topicError(),
     !jobs ? waiting()
-      : jobs.length ? [table(COLUMNS, jobs, { key: (job) => job.job, link: jobLink }), moreThan(jobs.length, store.topic.found)]
+      : jobs.length ? [table(COLUMNS, jobs, { key: (job) => job.job, link: jobLink }), pager(filter, store.topic.found)]
       : states.length ? empty("No job matches.")
       : empty("No jobs yet. Start one with ", h("code", "swarm submit"), " or ", h("code", "swarm.connect()"), "."),
   ];

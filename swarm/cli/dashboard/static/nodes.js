@@ -5,9 +5,9 @@ import { prepareRun, runCommand } from "./deploy.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { jobProgress } from "./jobs.js";
-import { act, confirmThen, store } from "./store.js";
+import { confirmThen, store } from "./store.js";
 import {
-  argumentsOf, badge, button, choice, compare, empty, fact, isPresent, meter, orUnknown, search, table, topicError, waiting,
+  actionButton, argumentsOf, badge, button, choice, compare, empty, fact, isPresent, meter, orUnknown, search, table, topicError, waiting,
 } from "./widgets.js";
 
 const CARDS_MAX = 12;
@@ -98,12 +98,15 @@ const FAULTS = [
   ["throttled", "throttled", "Heat slowed its processor within the last ten minutes."],
 ];
 
+const isPaused = (node) => node.state === "alive" && node.slots > 0 && !node.takes_tasks;
+
 function heading(node) {
   return [
-    h("span.dot", { class: `is-${node.state}` }),
+    h("span.dot", { class: `is-${isPaused(node) ? "paused" : node.state}` }),
     h("a.name", { href: link(node), title: node.name }, node.name),
     node.leader && isPresent(node) && badge("leader"),
     node.state !== "alive" && badge(node.state),
+    isPaused(node) && badge("paused"),
     ...FAULTS.map(([field, label, title]) => node[field] > 0 && h("span.badge.fault.is-failed", { title }, label)),
   ];
 }
@@ -112,7 +115,7 @@ function activity(node) {
   if (!node.why_idle) return h("span.working", "Working");
   const isOrdinary = node.reason === "idle" || node.state === "left";
   const state = { suspect: "Does not answer", dead: "Stopped answering", left: "Left the mesh" }[node.state] ?? `Idle: ${node.why_idle}`;
-  const text = isPresent(node) ? state : `${state} · swarm ${node.version ?? "?"} · last seen ${format.date(node.last_seen) ?? "?"}`;
+  const text = isPresent(node) ? state : `${state} · last seen ${format.date(node.last_seen) ?? "?"} · swarm ${node.version ?? "?"}`;
   return h("span", { class: isOrdinary ? "muted" : node.state === "dead" ? "bad" : "warning", title: text }, text);
 }
 
@@ -184,8 +187,8 @@ const ifPresent = (cell) => (node) => isPresent(node) && orUnknown(cell(node));
 const withMeter = (share) => share == null ? null : h("span.pair", meter(share, "violet"), format.percent(share));
 
 const COLUMNS = [
-  { title: "Node", sort: (node) => node.name, cell: (node) => [h("span.pair", heading(node)), node.state === "alive" && node.why_idle && h("p.narrow.line", activity(node))] },
-  { title: "Activity", class: "wide cut", sort: (node) => node.why_idle, cell: activity },
+  { title: "Node", sort: (node) => node.name, cell: (node) => [h("span.pair", heading(node)), node.why_idle && h("p.narrow", activity(node))] },
+  { title: "Activity", class: "wide wraps", sort: (node) => node.why_idle, cell: activity },
   { title: "Slots", sort: busyOf, cell: ifPresent((node) => slots(node, 0)) },
   {
     title: "CPU",
@@ -230,8 +233,9 @@ function detail(node) {
       h("h1.pair", heading(node)),
       h("span.grow", activity(node)),
       !store.readOnly && isPresent(node) && [
-        button("Pause", () => act("pause", { node: node.id })),
-        !node.takes_tasks && button("Resume", () => act("resume", { node: node.id })),
+        // Both stay in their places, so that a second click cannot undo the first.
+        actionButton("Pause", "pause", { node: node.id }, { disabled: node.mode === "never" }),
+        actionButton("Resume", "resume", { node: node.id }, { disabled: node.takes_tasks }),
         button("Run a command", () => prepareRun(node)),
       ]),
     isPresent(node) && !node.is_sampled && h("p.banner",

@@ -12,6 +12,8 @@ export const store = {
   history: [],
   topic: null, // the answer to the present wish
   notice: "",
+  isTrouble: false, // whether the notice tells of a failure
+  pending: new Set(), // the actions that have not been answered
   question: null,
   onChange: () => {},
 };
@@ -81,10 +83,10 @@ export function connect() {
 
 let noticeTimer;
 
-export function notify(text) {
-  store.notice = text;
+export function notify(text, isTrouble = true) {
+  Object.assign(store, { notice: text, isTrouble });
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => notify(""), text ? 12000 : 2 ** 30);
+  noticeTimer = setTimeout(() => notify(""), text && !isTrouble ? 12000 : 2 ** 30);
   store.onChange();
 }
 
@@ -97,16 +99,24 @@ export async function request(path, query, options) {
   return response.json();
 }
 
-/** Perform an action and return its answer; tell the user and return null if it fails. */
+/** Perform an action and return its answer; tell the user and return null if it fails, or is under way. */
 export async function act(action, fields) {
+  const body = JSON.stringify(fields);
+  const key = action + body;
+  if (store.pending.has(key)) return null;
+  store.pending.add(key);
+  notify("");
   try {
-    const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(fields) };
-    const answer = await request(`api/${action}`, {}, options);
+    const answer = await request(`api/${action}`, {}, { method: "POST", headers: { "content-type": "application/json" }, body });
+    if (answer.notice) notify(answer.notice, false);
     refresh();
     return answer;
   } catch (error) {
     notify(error.message);
     return null;
+  } finally {
+    store.pending.delete(key);
+    store.onChange();
   }
 }
 

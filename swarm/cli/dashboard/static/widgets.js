@@ -2,8 +2,9 @@
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { change, store } from "./store.js";
+import { act, change, store } from "./store.js";
 
+const PAGE_SIZE = 200;
 const STATE_WORDS = { dead: "lost", ready: "waiting" };
 
 export const isPresent = (node) => node.state === "alive" || node.state === "suspect";
@@ -19,6 +20,16 @@ export function button(label, onclick, props = {}) {
   return h("button", { type: "button", onclick, ...props }, label);
 }
 
+/** A button that performs an action, and spins until the mesh has answered. */
+export function actionButton(label, action, fields, { then, disabled, ...props } = {}) {
+  const isPending = store.pending.has(action + JSON.stringify(fields));
+  const perform = async () => {
+    const answer = await act(action, fields);
+    if (answer) then?.(answer);
+  };
+  return button([isPending && h("span.spinner"), label], perform, { ...props, disabled: disabled || isPending, "aria-busy": String(isPending) });
+}
+
 /** A bar that is filled to a share from 0 to 1. */
 export function meter(share, colour = "") {
   return h("span.meter", { class: share > 0.9 && colour === "violet" ? "red" : colour }, h("i", { share: share ?? 0 }));
@@ -32,7 +43,7 @@ export function progress({ total, done, failed, running, is_total_unknown: isOpe
 }
 
 export function search(holder, label) {
-  const oninput = change((event) => (holder.search = event.target.value));
+  const oninput = change((event) => Object.assign(holder, { search: event.target.value, first: 0 }));
   return h("input.search", { type: "search", placeholder: label, "aria-label": label, value: holder.search, oninput });
 }
 
@@ -73,9 +84,18 @@ export function compare(a, b) {
   return typeof a === "string" ? collator.compare(a, b) : (a ?? -1) - (b ?? -1);
 }
 
-export function moreThan(shown, found) {
-  return found > shown && h("p.note", `Showing ${format.count(shown)} of ${format.count(found)}. Filter to find the others.`);
+/** Buttons that turn the pages of a list by `holder.first`. Without `isCounted`, `found` is a lower bound. */
+export function pager(holder, found, size = PAGE_SIZE, isCounted = true) {
+  const first = holder.first ?? 0;
+  const turn = (label, to, disabled) => button(label, change(() => (holder.first = to)), { class: "small", disabled });
+  return (first > 0 || found > size) && h("p.note.pair",
+    turn("Previous", Math.max(0, first - size), !first),
+    `${format.count(Math.min(first + 1, found))} to ${format.count(Math.min(first + size, found))}${isCounted ? ` of ${format.count(found)}` : ""}`,
+    turn("Next", first + size, first + size >= found));
 }
+
+/** Return the rows of a list that `pager` has turned to. */
+export const pageOf = (holder, rows) => rows.slice(holder.first ?? 0, (holder.first ?? 0) + PAGE_SIZE);
 
 /** Output that scrolls with its end. */
 export function terminal(label, content) {

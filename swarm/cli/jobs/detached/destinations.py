@@ -36,12 +36,21 @@ def remember_destination(job: bytes, delivery: Delivery) -> bool:
     return record_destination(short(job), destination)
 
 
+def recorded_destination(row: dict[str, Any]) -> Destination | None:
+    """Return where a job's files belong; those of a graph that a script has detached go with the script's."""
+    recorded = destination_of(row["job"])
+    if recorded is None and "is_detached" in row and (inherited := destination_of(row["parent"])):
+        recorded = inherited._replace(is_saved=False)
+        record_destination(row["job"], recorded)
+    return recorded
+
+
 def restore_destination(row: dict[str, Any], delivery: Delivery) -> None:
     """Give a delivery the layout of a job, and its place unless options name one.
 
     The folder of the submission becomes the current one then.
     """
-    recorded = None if delivery.save or delivery.output else destination_of(row["job"])
+    recorded = None if delivery.save or delivery.output else recorded_destination(row)
     delivery.is_tree |= "has_workspace" in row and delivery.output is None
     if recorded is None:
         return

@@ -25,7 +25,7 @@ def save_failed_files(opened: Mesh, identity: str, folder: Path | None) -> None:
 
 
 def fetch_failed_files(
-    opened: Mesh, identity: str, folder: Path | None, task: str | None = None
+    opened: Mesh, identity: str, folder: Path | None, task: str | None = None, is_quiet: bool = False
 ) -> Path | None:
     """Save the files of a job's failed and stopped tasks, or of one, and return where; None without any.
 
@@ -42,13 +42,14 @@ def fetch_failed_files(
 
     row = job_row(asker(opened), identity)
     job = row["job"]
-    opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], complain)
-    if row["tasks"]["total"] == 1 or "script" in row:
+    say = (lambda _line: None) if is_quiet else complain
+    opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], say)
+    if not is_quiet and (row["tasks"]["total"] == 1 or "script" in row):
         _show_last_output(opened, job)
     left = opened.caches.failed(job)
     rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []
     rows = [one for one in rows if one["task"] in left and one["state"] not in ("done", "running")]
-    target = ResultFolder(Path(folder or "", f"swarm-{job}-failed"), complain)
+    target = ResultFolder(Path(folder or "", f"swarm-{job}-failed"), say)
     for one in list(rows):
         with (
             tempfile.TemporaryDirectory(prefix="swarm-") as scratch,
@@ -65,7 +66,7 @@ def fetch_failed_files(
                 unpack_directory(source, target.folder_of(one["task"], one["name"]))
     if rows:
         end = "failure" if row["state"] == "failed" else "stop"
-        complain(f"the files that were written before the {end} are in {target.root}")
+        say(f"the files that were written before the {end} are in {target.root}")
     return target.root if rows else None
 
 

@@ -23,7 +23,7 @@ from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.records.job_log import log_rows
 from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
-from swarm.wire.facts import failure_untrusted, outputs_untrusted
+from swarm.wire.facts import REUSED, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.orders import InputRef
 from swarm.wire.step_outputs import has_step_outputs
@@ -68,7 +68,8 @@ def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:
             with_data(output, number, record.facts.of_task(task.index) if is_wanted else []).to_wire()
         )
     failure = None if task.failure is None else task.failure.to_wire()
-    about: list[object] = [task.index, task.state, task.attempts, task.ran_on, task.duration_s]
+    attempts = job.history.run_number(task.index, task.attempts)
+    about: list[object] = [task.index, task.state, attempts, task.ran_on, task.duration_s]
     return [*about, task.is_kept, task.is_released, outputs, failure, task.why, task.why_s, task.why_bytes]
 
 
@@ -119,6 +120,8 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
         task = job.tasks.get(fields.take_index())
         if task is not None:
             _restore(task, fields)
+            if task.ran_on == REUSED:
+                job.history.reused.add(task.index)
             job.has_layers |= has_step_outputs(task.outputs or []) and not job.has_numbered_steps
             if job.has_layers:
                 job.layers.add(task.index, 0, task.outputs or [])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -9,16 +10,19 @@ from types import SimpleNamespace
 
 import pytest
 import trio
+import trio.testing
 
-from swarm.cli.dashboard import feed
-from swarm.cli.dashboard.events import described, read_events
+from swarm.cli.dashboard import events, feed
+from swarm.cli.dashboard.events import History, merged
 from swarm.cli.dashboard.metrics import metrics_text
+from swarm.client import monitor
 from swarm.client.monitor import why_idle, with_rates, with_sample
 from swarm.core.errors import ConnectFailed, ConnectionLost
 from swarm.daemon import watchers
 from swarm.daemon.sensors.counters import busiest_processes, read_counters
 from swarm.home.certificate import keep_certificate, server_context
-from tests.dashboards import GeneratedMesh
+from swarm.home.logs import Log
+from tests.dashboards import GeneratedMesh, generated_node
 
 TRAFFIC = (
     "header\nheader\n    lo: 9 0 0 0 0 0 0 0 9\n wlan0:100 0 0 0 0 0 0 0 40\n  eth0: 5 0 0 0 0 0 0 0 2\n"
@@ -129,57 +133,128 @@ def test_no_node_is_up_while_none_answers():
     assert [line for line in metrics_text(view).splitlines() if line[0] != "#"] == ["swarm_up 0"]
 
 
-def test_events_name_nodes_that_the_mesh_has_forgotten():
-    logged = [
-        {"event": "daemon_ready", "name": "pi"},
-        {"event": "member_alive", "member": "x", "name": "laptop", "before": "unknown"},
-        {"event": "leader_changed", "leader": "x", "counter": 1},
-        {"event": "member_dead", "member": "x", "name": "laptop"},
-        {"event": "leader_changed", "leader": "p", "counter": 2},
+def at(time, event, **fields):
+    return {"time": f"2026-01-31T18:{time}.000Z", "event": event, **fields}
+
+
+def saw(time, state, member, before="alive", incarnation=1):
+    return at(time, f"member_{state}", member=member, name=member, before=before, incarnation_=incarnation)
+
+
+def rows_of(*names):
+    return [{"id": name, "name": name, "state": "alive", "is_sampled": True} for name in names]
+
+
+def story(**logs):
+    return [f"{event['node']} {event['text']}" for event in merged(logs, rows_of(*logs))]
+
+
+def test_events_outlast_restarts_and_what_a_starting_node_finds_is_no_event():
+    def start(time, *found):
+        sightings = [saw(time, "alive", name, "unknown", 2) for name in found]
+        return [at(time, "daemon_ready"), *sightings, at(time, "leader_changed", leader="a", counter=1)]
+
+    a = [*start("00:00"), saw("01:00", "alive", "b", "unknown"), saw("02:00", "alive", "c", "unknown")]
+    a += [
+        saw("05:00", "dead", "c"),
+        saw("06:01", "alive", "c", "dead", 2),
+        saw("08:00", "left", "b", incarnation=2),
     ]
-    logged = [{**line, "time": "2026-01-31T18:05:00.000Z"} for line in logged]
-    own = {"id": "p", "name": "pi", "state": "alive"}
-    assert [f"{one['kind']}: {one['node']} {one['text']}" for one in described(logged, own, [own])] == [
-        "join: pi started",
-        "join: laptop joined",
-        "election: laptop was elected leader (ballot 1)",
-        "loss: laptop was lost",
-        "election: pi was elected leader (ballot 2)",
+    b = [
+        *start("01:00", "a"),
+        saw("05:01", "dead", "c"),
+        at("08:01", "daemon_stopped"),
+        *start("09:00", "a", "c"),
     ]
+    c = [*start("02:00", "a", "b"), *start("06:00", "a", "b")]
+    assert story(a=a, b=b, c=c) == [
+        "a started",
+        "a was elected leader (ballot 1)",
+        "b started",
+        "c started",
+        "c was lost",
+        "c started again after an unclean stop",
+        "b stopped",
+        "b started",
+    ]
+
+
+def test_events_of_a_node_without_a_log_come_from_those_who_saw_them():
+    a = [
+        at("00:00", "daemon_ready"),
+        saw("00:01", "alive", "old", "unknown"),
+        saw("00:01", "dead", "gone", "unknown"),
+    ]
+    a += [
+        saw("01:00", "alive", "new", "unknown"),
+        saw("02:00", "dead", "new"),
+        saw("04:00", "alive", "new", "dead", 2),
+    ]
+    b = [at("03:00", "daemon_ready"), saw("03:01", "alive", "new", "unknown")]
+    assert story(a=a, b=b) == ["a started", "new joined", "new was lost", "b started", "new is back"]
 
 
 def test_events_tell_namesakes_apart():
-    logged = [
-        {"event": "member_left", "member": one, "name": "pi", "time": "2026-01-31T18:05:00Z"} for one in "xy"
+    log = [{**saw("05:00", "left", member), "name": "pi"} for member in "xy"]
+    assert story(own=log) == ["pi-x left the mesh", "pi-y left the mesh"]
+
+
+def test_changes_are_shared_with_their_author_and_without_the_owners_rules(tmp_path):
+    log = Log(tmp_path / "log")
+    log.event("node_changed", {"change": "pause", "by": "ana@laptop", "arguments": {"seconds": 1800}})
+    log.event("node_changed", {"change": "policy_set", "by": "this machine", "arguments": {"rules": "mine"}})
+    log.close()
+    shared = watchers.shared_events(tmp_path / "log")
+    assert "mine" not in str(shared)
+    assert story(pi=shared) == [
+        "pi was paused for 30 min by ana@laptop",
+        "pi was given new rules by a command on that machine",
     ]
-    own = {"id": "p", "name": "pi", "state": "alive"}
-    assert [one["node"] for one in described(logged, own, [own])] == ["pi-x", "pi-y"]
 
 
 def test_a_node_that_was_unplugged_does_not_report_the_others_as_lost():
-    def log(*rows):
-        return [
-            {"event": f"member_{state}", "member": name, "name": name, "time": f"2026-01-31T18:{time}.000Z"}
-            for time, state, name in rows
-        ]
+    laptop = [saw("00:00", "alive", name, "unknown") for name in "ab"]
+    laptop.insert(0, at("00:00", "daemon_ready"))
+    unplugged = [saw("05:00", "suspect", "a"), saw("05:04", "dead", "a"), saw("05:06", "dead", "b")]
+    assert story(laptop=laptop + unplugged, a=[saw("05:05", "dead", "laptop")], b=[])[1:] == [
+        "laptop was lost",
+        "laptop lost contact with all other nodes: a, b",
+    ]
+    apart = [saw("05:00", "dead", "a"), saw("30:00", "dead", "b")]
+    assert story(laptop=laptop + apart)[1:] == ["a was lost", "b was lost"]
 
-    def losses(*names):
-        account = read_events(SimpleNamespace(ask_node=lambda node, _: logs[node]), view_of(names))
-        return [(one["node"], one["text"]) for one in account["events"] if one["kind"] != "join"]
 
-    def view_of(answering):
-        rows = [{"id": name, "name": name, "is_sampled": name in answering} for name in ("laptop", "a", "b")]
-        return SimpleNamespace(nodes=[{**row, "state": "alive", "node_uptime_s": 9} for row in rows])
+def test_the_events_of_a_node_stay_while_it_is_absent(monkeypatch):
+    monkeypatch.setattr(events, "NODES_PER_S", math.inf)
+    history, asking = History(), SimpleNamespace(ask_node=lambda node, _: [at("00:00", "daemon_ready")])
+    history.read(asking, SimpleNamespace(nodes=rows_of("a")))
+    told = history.read(
+        asking, SimpleNamespace(nodes=[{**row, "state": "dead"} for row in rows_of("a", "b")])
+    )
+    assert ([event["node"] for event in told["events"]], told["missing"]) == (["a"], ["b"])
 
-    joins = [("00:00", "alive", "a"), ("00:00", "alive", "b")]
-    logs = {
-        "laptop": log(*joins, ("05:00", "suspect", "a"), ("05:04", "dead", "a"), ("05:06", "dead", "b")),
-        "a": log(("05:05", "dead", "laptop")),
-    }
-    assert losses("laptop", "a") == [("laptop", "was lost")]
-    assert losses("laptop") == [("laptop", "lost contact with all other nodes: a, b")]
-    logs["laptop"] = log(*joins, ("05:00", "dead", "a"), ("30:00", "dead", "b"))
-    assert losses("laptop", "a") == [("b", "was lost"), ("a", "was lost")]
+
+def test_an_old_answer_is_never_shown_as_the_present(monkeypatch):
+    async def call(op, args, gaps):
+        if not is_answering:
+            await trio.sleep_forever()
+        return [{**generated_node(0, 0), "name": "old"}] if op == "nodes" else []
+
+    async def look_around_a_quiet_time():
+        nonlocal is_answering
+        monkeypatch.setattr(monitor, "time", SimpleNamespace(monotonic=trio.current_time))
+        session = SimpleNamespace(peers=[], node=b"old", node_name="old")
+        watching = monitor.Monitor(SimpleNamespace(engine=SimpleNamespace(session=session, call=call)))
+        assert (await watching._look()).leader == "old"
+        is_answering = False
+        await trio.sleep(600)
+        for _ in range(40):
+            view = await watching._look()
+            assert (view.leader, view.attached) == ("", "")
+            await trio.sleep(1)
+
+    is_answering = True
+    trio.run(look_around_a_quiet_time, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 def test_history_has_ten_minutes_and_the_time_left_is_the_leaders(monkeypatch):

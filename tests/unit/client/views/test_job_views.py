@@ -9,6 +9,7 @@ import pytest
 from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import GROUPS_MAX, OTHERS, JobModel, NodeRuns, Run, group_name
 from swarm.client.views.layout import arrange
+from swarm.client.views.scripts import folded
 from swarm.client.views.timeline import BARS_MAX, timeline_svg
 from swarm.formats.terminal import seconds_text
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, History
@@ -19,10 +20,21 @@ from swarm.scheduler.leader.queries import answer_question
 from swarm.scheduler.leader.retention.archive import pack_archive, read_head
 from swarm.scheduler.leader.timeline import TASKS_PAGE
 from swarm.wire.codec import pack, unpack_untrusted
-from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.messages import ANSWER, COMPLETIONS, OBJECT_COPIED
+from swarm.wire.facts import REUSED, Completion, completion_untrusted, digest_of_inputs
+from swarm.wire.messages import ANSWER, COMPLETIONS, FAULT, OBJECT_COPIED
 from tests.unit.scheduler.planning.test_following import DIGEST, fan_out, mesh
-from tests.unit.scheduler.scheduler_builder import JOB, ONE, bag, chain, data, failure_of, part, task
+from tests.unit.scheduler.scheduler_builder import (
+    JOB,
+    ME,
+    ONE,
+    bag,
+    chain,
+    data,
+    failure_of,
+    output_of,
+    part,
+    task,
+)
 from tests.unit.scheduler.scheduler_env import NODES, SchedulerEnv
 
 ODD = "<script>&\"'\x00\ufffe]]>"
@@ -90,7 +102,7 @@ def test_times_travel_with_a_completion_and_may_be_missing():
 def test_progress_and_time_left_follow_the_job_whatever_the_clocks_of_nodes_say():
     env, model = SchedulerEnv(nodes=2), JobModel(JOB)
     env.submit(part(data(), *[task(0, name=f"sha256-{number}") for number in range(8)], task(1, name="md5")))
-    assert model.refresh(caller(env)).left_s is None
+    assert model.refresh(caller(env)).summary["left_s"] is None
     given = env.take_given()
     env.wait(1.0)
     for node, clock_s in zip(NODES, (1e9, 5.0), strict=False):
@@ -100,9 +112,8 @@ def test_progress_and_time_left_follow_the_job_whatever_the_clocks_of_nodes_say(
         ("sha256", 8, 2, 1.0),
         ("md5", 1, 0, None),
     ]
-    assert (model.span(), model.fraction, model.left_s) == ((0.0, 1.0), 2 / 9, None), (
-        "md5 has no duration yet"
-    )
+    assert (model.span(), model.summary["left_s"]) == ((0.0, 1.0), 3.0)
+    assert model.summary["is_lower_bound"], "md5 has no duration yet"
     done = {task: state for task, state in model.states().items() if state == "done"}
     assert sorted([(row["node"], row["duration_s"]) for row in model.task_rows(done)]) == [
         ("n0", 1.0),
@@ -234,3 +245,58 @@ def test_the_leader_keeps_the_latest_runs_and_counts_forgotten_tasks():
     job.tasks, job.done, job.forgotten = TaskTable([]), 0, (2, 0, 2)  # as a new leader finds it
     groups = JobModel(JOB).refresh(caller(env)).groups
     assert [(group.name, group.done) for group in groups] == [("t", 1), ("(earlier tasks)", 1)]
+
+
+def both_views(env):
+    """Return (state, attempts) of each task, after checking that the page and `swarm job` agree on them."""
+    model = JobModel(JOB).refresh(caller(env))
+    listed = caller(env)("job", {"job": JOB})["tasks_detail"]
+    views = [
+        [("reused" if row.get("is_reused") else row["state"], row["attempts"]) for row in rows]
+        for rows in (model.task_rows(model.states()), listed)
+    ]
+    assert views[0] == views[1]
+    return views[0]
+
+
+def test_reused_tasks_are_marked_and_an_offer_is_no_attempt():
+    env = SchedulerEnv()
+    for index, condition in enumerate([digest_of_inputs([]), bytes(len(DIGEST))]):
+        offer = Completion(index, 1, REUSED, condition, 0.0, [output_of("old")], None)
+        env.receive(ME, COMPLETIONS, [[[JOB, offer.to_wire()]]])
+    env.submit(chain(2))
+    end(env, *env.take_given(1))
+    assert both_views(env) == [("reused", 0), ("done", 1)]
+    model = JobModel(JOB).refresh(caller(env))
+    assert (model.summary["reused"], model.not_reused) == (1, {1: "their inputs have changed"})
+    assert "reused" in texts(graph_svg(model))
+
+
+def test_frozen_and_suspended_tasks_look_so():
+    env = SchedulerEnv()
+    env.submit(chain(2))
+    env.ask("suspend", job=JOB, task=1)
+    env.take(ANSWER)
+    env.join(ME, held="paused by its owner", frozen=True)
+    assert both_views(env) == [("frozen", 1), ("suspended", 0)]
+    env.join(ME, held="paused by its owner")
+    assert both_views(env)[0] == ("running", 1)
+
+
+def test_a_fan_out_is_one_box():
+    env = SchedulerEnv()
+    env.submit(part(*[task(name=f"resize[{n}.jpg]") for n in range(100)], task(*range(100), name="album")))
+    drawing = graph_svg(JobModel(JOB).refresh(caller(env)))
+    assert {"resize (100)", "album"} <= set(texts(drawing))
+    assert drawing.count("data-stage") == 2
+
+
+def test_a_fault_that_a_client_has_found_fails_the_job_and_travels_with_its_end():
+    env = SchedulerEnv()
+    env.submit(bag(1))
+    env.done(*env.take_given(1))
+    for text in ("an edge is missing", "a later report"):
+        caller(env)(FAULT, {"job": JOB, FAULT: text})
+    (row,) = folded(caller(env)("jobs", {}))
+    assert (row["state"], row["reason"]) == ("failed", "an edge is missing")
+    assert env.records.record(JOB).summary[FAULT] == "an edge is missing"

@@ -44,6 +44,43 @@ def test_work_that_outlives_its_script_or_has_none_is_listed():
     assert folded(rows[1:]) == rows[1:]
 
 
+def graph(job, state, total, parent="s", **more):
+    return row(job, state, total, parent=parent, is_session=False, **more)
+
+
+def test_a_failure_behind_allow_failure_fails_the_script_and_one_that_it_has_handled_does_not():
+    script, failed = row("s", "done", 1, script=""), graph("g", "failed", 8, reason="task a failed")
+    assert [one["state"] for one in folded([script, failed])] == ["done"]
+    (whole,) = folded([script, {**failed, "allows_failure": True}])
+    assert (whole["state"], whole["reason"]) == ("failed", "task a failed")
+
+
+def test_a_failed_script_names_the_task_that_failed_first():
+    script = row("s", "failed", 1, script="", reason="it exited with 1")
+    rows = [script, graph("big", "done", 9, reused=4), graph("g", "failed", 2, reason="task a failed")]
+    assert [(one["reason"], one["reused"]) for one in folded(rows)] == [
+        ("task a failed; then it exited with 1", 4)
+    ]
+
+
+def test_a_cancelled_script_keeps_the_count_of_a_graph_that_is_still_stopping():
+    rows = [row("s", "cancelled", 1, script=""), graph("g", "running", 61)]
+    assert [(one["job"], one["tasks"]["total"]) for one in folded(rows)] == [("s", 61)]
+
+
+def test_a_graph_and_the_graphs_of_its_tasks_are_one_job():
+    rows = [row("s", "running", 2), graph("g", "running", 3), graph("h", "done", 4, parent="g")]
+    assert [(one["job"], one["tasks"]["total"]) for one in folded(rows)] == [("s", 9)]
+
+
+def test_a_detached_graph_stays_a_job_of_its_own_when_it_has_ended():
+    rows = [
+        row("s", "done", 1, script="", ended_at=5.0),
+        graph("g", "done", 2, is_detached=True, ended_at=9.0),
+    ]
+    assert folded(rows) == rows
+
+
 class Removes:
     def __init__(self, path):
         self.path = path

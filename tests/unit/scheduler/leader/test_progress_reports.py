@@ -5,7 +5,7 @@ import pytest
 from swarm.core.ids import short
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart
-from swarm.wire.messages import COMPLETIONS, WATCH, WATCHED_OUTPUT
+from swarm.wire.messages import ANSWER, COMPLETIONS, WATCH, WATCHED_OUTPUT
 from swarm.wire.progress import UNKNOWN_S, report_untrusted
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
@@ -90,3 +90,45 @@ def test_only_changes_are_sent_and_only_while_they_are_wanted():
     env.join(ONE)
     env.wait(10.0)
     assert reports(env) == []
+
+
+def listed_left(env):
+    env.ask("jobs")
+    (row, *_) = env.take(ANSWER)[-1][2]
+    return row["left_s"], row["is_lower_bound"]
+
+
+def test_the_list_of_jobs_has_the_estimate_of_the_terminal():
+    env = followed(*[task(name=f"count {n}") for n in range(8)], task(*range(8), name="total"))
+    report = finish(env, 10.0)
+    assert listed_left(env) == (report.left_s, True)
+
+
+@pytest.mark.parametrize(("count", "seconds"), [(10, 1.0), (400, 0.03)])
+def test_queued_tasks_on_an_old_leader_do_not_count_as_overdue(count, seconds):
+    env = SchedulerEnv(nodes=1)
+    env.wait(3000.0)
+    env.submit(part(*[task(name="nap") for _ in range(count)]))
+    given = []
+    for done_count in range(1, count):
+        given += env.take_given()
+        env.wait(seconds)
+        made = env.completion_of(given.pop(0))
+        ended = Completion(
+            made.task, made.attempt, made.node, made.inputs_digest, seconds, made.outputs, None
+        )
+        env.receive(made.node, COMPLETIONS, [[[JOB, ended.to_wire()]]])
+        assert (listed_left(env)[0] or 0) <= (count - done_count) * seconds + 2
+
+
+def test_a_slow_start_does_not_set_the_pace():
+    env = SchedulerEnv(nodes=1)
+    env.submit(part(*[task(name="tiny") for _ in range(300)]))
+    env.wait(60.0)
+    given, estimates = [], []
+    for _ in range(250):
+        given += env.take_given()
+        env.wait(0.01)
+        env.done(given.pop(0))
+        estimates.append(listed_left(env)[0] or 0)
+    assert 0 < max(estimates) <= 4
