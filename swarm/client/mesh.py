@@ -128,7 +128,7 @@ class Mesh:
         self.digest_key = transport.reach.credentials.digest_key
         self.engine: Final = Engine(Session(), transport, addresses, name)
         session = self.engine.session
-        self.shell_settings: Settings | None = Settings(lambda: session.is_mesh_utc)
+        self.shell_settings: Settings | None = Settings(lambda: session.is_mesh_utc, self.engine.local_nodes)
         self.following: Final = Following(
             self.engine.session,
             lambda: (

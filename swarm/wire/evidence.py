@@ -1,4 +1,4 @@
-"""What a node tells the leader about a traced command, so that it can decide whether the run counts.
+"""What a node tells the leader about traced work, so that it can decide whether the run counts.
 
 It is the last field of a completion: the msgpack of the fields of `Evidence`, in their order. It repeats the
 submitter's settings, so a new leader needs nothing but the facts.
@@ -34,7 +34,7 @@ class Doubt(NamedTuple):
 
 
 class Evidence(NamedTuple):
-    """One run of a command.
+    """One run of a command, script or function.
 
     Attributes:
         home: the nodes on the submitter's computer.
@@ -44,11 +44,12 @@ class Evidence(NamedTuple):
         platform: the node's system, processor and locale.
         builds: the node's programs that it started, as name and build.
         doubts: empty for a clean run.
-        unstarted: the programs that it could not start, and for which no fallback ran.
+        unstarted: the programs that it could not start.
         sample: excerpts of its standard output and files, by name. Most runs have none.
         effect: a clause that names its first effect outside its folders, "" for none.
         fan_out: the step of which it is an item, else "". Each is checked by itself, as a map is.
         cpu_s, waited_s: see `swarm.wire.usage.Commands`; 0 if they were not measured.
+        lack: if it was stopped for something that only `home` has, the line for the user; else "".
     """
 
     home: tuple[NodeId, ...]
@@ -64,6 +65,7 @@ class Evidence(NamedTuple):
     fan_out: str = ""
     cpu_s: float = 0.0
     waited_s: float = 0.0
+    lack: str = ""
 
     def kind(self) -> tuple[object, ...]:
         """Return what is equal for runs that one check covers."""
@@ -91,6 +93,7 @@ def evidence_untrusted(data: bytes) -> Evidence:
         body.take_text(),
         body.take_number() if body.has_more() else 0.0,
         body.take_number() if body.has_more() else 0.0,
+        body.take_text() if body.has_more() else "",
     )
 
 

@@ -40,8 +40,8 @@ class Output(Record):
     """One output of a successful attempt; `data` is None when it stays in its maker's store.
 
     Attributes:
-        unstarted: in the first output of a command or script, the programs that it could not start, and for
-            which no fallback ran. Here they last as long as the result does.
+        unstarted: in the first output of a command or script, the programs that it could not start.
+            Here they last as long as the result does.
         record: in the first output of a function of a submitted script's graph, its packed `TaskRecord`.
     """
 
@@ -120,7 +120,7 @@ class Failure(Record):
         printed_bytes: int = 0,
     ) -> None:
         self.records: Final = records
-        self.is_of_node: Final = is_of_node  # it lacks a file that another node could fetch
+        self.is_of_node: Final = is_of_node  # it lacks a file or the memory that another node may have
         self.printed_bytes: Final = printed_bytes  # of a command's standard output, which the log may cut
         self.kind: Final = kind
         self.type_name: Final = type_name
@@ -157,8 +157,18 @@ class Failure(Record):
         )
 
     def with_message(self, message: str) -> Failure:
-        """Return a failure with another message, and the same kind, exception and status."""
-        return Failure(self.kind, self.type_name, message, self.traceback, self.pickled, self.status)
+        """Return the same failure with another message."""
+        return Failure(
+            self.kind,
+            self.type_name,
+            message,
+            self.traceback,
+            self.pickled,
+            self.status,
+            self.records,
+            self.is_of_node,
+            self.printed_bytes,
+        )
 
     def size_bytes(self) -> int:
         """Return about how much memory its texts and its exception take."""
@@ -187,7 +197,7 @@ class Failure(Record):
         return self.is_unmet_need() or self.is_refused_work() or self.is_node_lost()
 
     def is_unmet_need(self) -> bool:
-        """Return whether its node lacks the task's packages, program or files, which another may have."""
+        """Return whether its node lacks the packages, program, files or memory that another may have."""
         return self.is_of_node or self.is_failed_build() or self.is_missing_program()
 
     def is_missing_program(self) -> bool:

@@ -9,12 +9,15 @@ import io
 import os
 import shlex
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import IO, Any, Final, final
 
 from swarm.trees.layout import is_within
 from swarm.wire.codec import pack, unpack_untrusted
+from swarm.wire.facts import digest_of_file
 from swarm.workspace.errors import CHANGED, ClientGone, ClientRefused, FileUnavailable
+from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES
@@ -44,6 +47,8 @@ class ContentCache:
 
     Attributes:
         with_paths: the first file that was read and has absolute paths into the client's folder, else "".
+        originals: what precedes a name in the client's own path, if this node sees those very files; else "".
+            What is withheld is read there, and enters no pack.
     """
 
     def __init__(
@@ -62,6 +67,9 @@ class ContentCache:
         self._manifest, self._log_path, self._ask, self._reserve = manifest, log, ask, reserve
         self._packs = [Pack(io.BytesIO()), *map(Pack, packs)]  # the first is the latest reply
         self.with_paths = ""
+        header = manifest.header
+        top = header.layout.top or header.roots.partition("\n")[0] + "/"
+        self.originals: Final = top if is_same(top + header.layout.project, header.inode) else ""
         self._roots = [os.fsencode(f"{root}/") for root in manifest.header.roots.splitlines()]
         self._log: Pack | None = None
         self._recipes: dict[str, bytes | str] = {}
@@ -75,9 +83,12 @@ class ContentCache:
 
     def unavailable(self, name: str, reason: str) -> FileUnavailable:
         """Return the error for a file that the user has to send."""
-        cure, shown = self.cure(name)[1], self._manifest.header.layout.shown(name)
+        top, cure = self.cure(name)
+        shown = self._manifest.header.layout.shown(name)
         error = FileUnavailable(f"the task needs {shown!r}, which was not sent ({reason}); {cure}")
         error.name, error.reason = name, reason
+        if reason in WITHHELD.values():
+            error.lack = f"work that needs {top!r} ({reason}) runs on this computer; {cure}"
         return error
 
     def cure(self, name: str) -> tuple[str, str]:
@@ -94,7 +105,8 @@ class ContentCache:
         """Return the recipe of a file; raises FileUnavailable."""
         entry = self._manifest.entries[name]
         if entry.state in WITHHELD:
-            raise self.unavailable(name, WITHHELD[entry.state])
+            with self._open_original(name) as file:
+                return digest_of_file(file)
         if entry.data:
             return entry.data
         if name not in self._recipes:
@@ -107,7 +119,21 @@ class ContentCache:
 
     def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
         """Yield the content of a file; raises FileUnavailable."""
-        return self.scanned(name, self._chunks(name, chunks_in(recipe)))
+        if self._manifest.entries[name].state in WITHHELD:
+            with self._open_original(name) as file:
+                yield from iter(partial(file.read, _BATCH_BYTES), b"")
+        else:
+            yield from self.scanned(name, self._chunks(name, chunks_in(recipe)))
+
+    def _open_original(self, name: str) -> IO[bytes]:
+        entry = self._manifest.entries[name]
+        with contextlib.suppress(OSError):
+            if self.originals:
+                status = os.stat(self.originals + name)
+                if (status.st_size, status.st_mtime_ns) != (entry.size, entry.mtime_ns):
+                    raise self.unavailable(name, CHANGED)
+                return open(self.originals + name, "rb")
+        raise self.unavailable(name, WITHHELD[entry.state])
 
     def scanned(self, name: str, pieces: Iterator[bytes]) -> Iterator[bytes]:
         """Yield the pieces of a file, and set `with_paths`."""

@@ -22,11 +22,13 @@ class NeedsPrivileges(SwarmError):
 
 
 class FileUnavailable(SwarmError):
-    """A task needs a file that cannot reach its node; the message has its name and the fix."""
+    """A task needs a file or variable that cannot reach its node; the message has its name and the fix."""
 
     name = reason = ""
     is_of_node = False
     """Whether another node could fetch the file."""
+    lack = ""
+    """If the submitter's own node has it: what the user is told when the work moves there."""
 
 
 class Refused(SwarmError):

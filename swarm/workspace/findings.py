@@ -17,6 +17,7 @@ from swarm.wire.facts import digest_of
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.library_caches import FONT_FOLDERS, fonts_in, is_of_library
 from swarm.workspace.folders.logins import is_unused
+from swarm.workspace.tracing.builds import absent_here
 
 SMALL_BYTES_MAX: Final = 1024 * 1024
 """A larger file is hashed only if it is a library's, or the client has one of its size."""
@@ -84,7 +85,7 @@ class Finding(NamedTuple):
         caches = os.environ.get("XDG_CACHE_HOME")
         if self.base == "home" and caches and self.name.startswith(".cache/"):
             return os.path.join(caches, self.name.removeprefix(".cache/"))
-        bases = {"root": root, "home": home, "temporary": tempfile.gettempdir()}
+        bases = {"root": root, "home": home, "temporary": tempfile.gettempdir(), "program": root}
         return os.path.normpath(os.path.join(bases[self.base], self.name))
 
     def difference(self, root: str) -> str:
@@ -104,12 +105,15 @@ class Finding(NamedTuple):
         """On the client: judge it for a command, which unlike a pool may use what only nodes have."""
         from swarm.workspace.folders.advice import is_users  # nodes do not need it
 
+        if self.base == "program":
+            return CONFIRMED if absent_here([self.name], project) else DIFFERENT
         path = self.path_here(str(project))
         if not (self.is_hidden or is_users(Path(path), project)) or self.is_on_own_disk(path):
             return CONFIRMED
         is_possible = self.is_hidden or os.access(os.path.dirname(path), os.W_OK)
         own = self._state_here(path)
-        if not (is_possible if self.is_change else own):
+        may_stand_in = self.base != "home" or self.is_download or self.is_fonts
+        if not (is_possible if self.is_change else own or not may_stand_in):
             return CONFIRMED
         return DIFFERENT if own != self.state else SAME_SIZE if self.has_only_size else CONFIRMED
 

@@ -203,7 +203,9 @@ class Gate:
         name = self._name_of(request.path) if tree.sealed else ""
         for folder in tree.sealed:
             if f"{name}/".startswith(f"{folder}/"):
-                raise tree.content.unavailable(name, WITHHELD[tree.entries[folder].state])
+                if request.is_change or request.action == RUN or not tree.content.originals:
+                    raise tree.content.unavailable(name, WITHHELD[tree.entries[folder].state])
+                request.redirect(tree.content.originals + name)
 
     def _check_spelling(self, request: Request) -> None:
         """Raise FileUnavailable for a path that leads to a file of the workspace only on the client."""

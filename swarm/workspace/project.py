@@ -429,6 +429,11 @@ class Workspace:
             lines.append(self._left_behind(rest))
         return lines
 
+    def unsent_options(self) -> list[str]:
+        """Return those that would send the files of the project which the work names, and which stay here."""
+        named = [name for name, why in self.selection.withheld.items() if why in WITHHELD.values()]
+        return sorted({f"--with {shlex.quote(self._folder_of(name))}" for name in named})
+
     def _left_behind(self, names: list[str]) -> str:
         why = "detached work cannot fetch files, and fails if it opens one"
         return f"not sending {listed(names)} ({why}); {self._cure(self._to_send(names[0]))}"

@@ -25,8 +25,7 @@ from swarm.workspace.observer import absolute
 from swarm.workspace.opens import LOOK, NETWORK, OPEN, RUN, UNKNOWN, Request
 from swarm.workspace.tracing import termux
 from swarm.workspace.tracing.builds import build_of, head_of, interpreter_of
-from swarm.workspace.tracing.fallbacks import MissingPrograms
-from swarm.workspace.tracing.trace import HARD_LINKS, Child, Program, Trace
+from swarm.workspace.tracing.trace import HARD_LINKS, Child, Missing, Program, Trace
 
 IMPORT_MARKS: Final = ("/dev/null/importing", "/dev/null/imported")
 """A thread tests these paths before and after it imports a package."""
@@ -55,8 +54,6 @@ class _Process:
         sought, steps: the missing program that it has last looked for, and how long it is still followed.
         failed: the paths of one program at which `execve` has failed.
         found, lacked: on Termux, the program that it has just tested, and those that have failed the test.
-        arguments: of its last `execve`, if that has failed or may start a fallback.
-        shell: the process of the shell that it is, or that has forked it; else 0.
     """
 
     pid: int
@@ -72,8 +69,6 @@ class _Process:
     failed: list[str] = field(default_factory=list)
     found: str = ""
     lacked: list[str] = field(default_factory=list)
-    arguments: list[str] = field(default_factory=list)
-    shell: int = 0
 
     def as_child(self, status: int | None) -> Child:
         """Return its entry in a trace."""
@@ -110,14 +105,14 @@ class Recorder:
             self._home, self._folder, self._is_command = f"{home}/", folder, is_command
             self._search_path = list(map(os.path.normpath, search_path))
             self._is_on = self._is_complete = True
-            self._misses, self._is_absent = MissingPrograms(), dict[str, bool]()
+            self._was_tried: dict[str, bool] = {}  # by missing program
+            self._is_absent: dict[str, bool] = {}
             self._running: dict[int, _Process] = {}
             self._programs: dict[Program, None] = {}
             self._children: dict[Child, None] = {}
             self._denied: dict[str, None] = {}
             self._unknown: dict[str, None] = {}
             self._probes: dict[str, None] = {}
-            self._own_pipes: set[str] = set()  # of the command as a whole, which make no pipeline
 
     def keep_children(self) -> None:
         """Let the processes that run now outlive the work."""
@@ -139,7 +134,7 @@ class Recorder:
                 self._is_complete and is_settled,
                 programs=tuple(self._programs),
                 children=tuple(self._children),
-                missing=self._misses.missing(),
+                missing=tuple(map(Missing, self._was_tried, self._was_tried.values())),
                 denied=tuple(self._denied),
                 unknown_calls=tuple(self._unknown),
                 probes=tuple(self._probes),
@@ -173,7 +168,6 @@ class Recorder:
         process = _Process(
             pid, parent.program, parent.executable, starter, is_probe, parent.sought, parent.steps
         )
-        process.shell = parent.shell * (parent.executable in _SHELLS)
         self._threads[pid] = process
         if self._is_on and not is_probe:
             self._running[pid] = process
@@ -181,8 +175,6 @@ class Recorder:
     def on_call(self, request: Request) -> None:
         """Take a call that has been answered, and is about to go on."""
         thread, action = request.pid, request.action
-        if action == OPEN:
-            self._misses.note_open(request.given)
         if request.given in IMPORT_MARKS:
             (self._importing.add if request.given == IMPORT_MARKS[0] else self._importing.discard)(thread)
         elif not self._is_on or (self._is_command and self.is_of_executor(thread)):
@@ -196,8 +188,6 @@ class Recorder:
             self._note_test(request)
         elif action == RUN:
             self._calls[thread] = (request, self._program_of(request))
-            if self._misses.is_waiting:
-                self._threads.get(thread, self._executor).arguments = request.program_arguments()
         elif action == NETWORK or request.is_change or (action == OPEN and not self._can_read(request)):
             self._calls[thread] = (request, "")
         if action == OPEN and (found := self._threads.get(thread, self._executor).found):
@@ -218,8 +208,7 @@ class Recorder:
         elif -result not in _UNUSABLE:
             self._note_refused_start(thread, program, -result)
         elif process := self._running.get(self._threads.get(thread, self._executor).pid):
-            if self._add_failed(process, program):
-                process.arguments = request.program_arguments()
+            self._add_failed(process, program)
         elif self.is_probing(thread):
             self._add(self._probes, os.path.basename(program), thread)
 
@@ -229,7 +218,7 @@ class Recorder:
         process.steps -= 2
         name = os.fsencode(os.path.basename(process.sought))
         if name and (name + b": " in complaint or complaint.rstrip().endswith(b": " + name)):
-            self._misses.note_try(process.sought, process.shell, [])
+            self._was_tried[process.sought] = True
             process.sought, process.steps, process.has_missed = "", 0, True
 
     def on_program(self, pid: int, thread: int) -> None:
@@ -241,8 +230,6 @@ class Recorder:
             self._threads.pop(thread, None)
         if (process := self._threads.get(pid)) is None or not self._is_on:
             return
-        if self._is_command and not self._programs:
-            self._own_pipes = _pipes_of(pid)
         executable = path
         with contextlib.suppress(OSError):
             executable = _executable_of(pid)
@@ -253,16 +240,10 @@ class Recorder:
         if process.failed and os.path.basename(process.failed[0]) == program.name:  # further along PATH
             process.failed.clear()
         self._note_failed_start(process)
-        if process.sought == program.name:
-            self._misses.note_found(program.name)
+        if process.sought == program.name and not self._was_tried.get(program.name, True):
+            del self._was_tried[program.name]  # the search has succeeded in another folder
         process.program, process.executable = program, os.path.basename(executable)
         process.has_run, process.sought, process.steps = True, "", 0
-        if process.executable in _SHELLS:
-            process.shell = pid
-        if self._misses.is_waiting and program.name not in _SHELLS and not process.is_probe:
-            self._misses.note_start(
-                pid, program.name, process.arguments, bool(_pipes_of(pid) - self._own_pipes)
-            )
 
     def on_end(self, thread: int, status: int) -> None:
         """Take the end of a thread, with a status as `subprocess` has it."""
@@ -277,7 +258,6 @@ class Recorder:
             if status:  # else it has only looked
                 self._note_lacked(process)
             self._note_failed_start(process)
-            self._misses.note_end(thread, status)
             # A copy that was to become a missing program adds nothing to that miss.
             if process.has_run or not (process.has_missed and status in (127, 255)):
                 self._children[process.as_child(status)] = None
@@ -289,18 +269,23 @@ class Recorder:
         is_own = request.used.startswith(self._home) or not request.used.startswith(("/", ".."))
         return is_own and os.access(request.path, os.R_OK)
 
-    def _note_look(self, request: Request) -> None:
+    def absent_program(self, request: Request) -> str:
+        """Return the program that a call seeks in the search path if no folder has it, else ""."""
         folder, _, name = request.used.rpartition("/")
         if name in ("", "pyvenv.cfg") or folder.rstrip("/") not in self._search_path or folder[0] != "/":
-            return
+            return ""
         if os.path.isdir(request.path) or os.access(request.path, os.X_OK):
-            return
+            return ""
         if name not in self._is_absent:
             self._is_absent[name] = not shutil.which(name, path=os.pathsep.join(self._search_path))
-        if self._is_absent[name] and self.is_probing(request.pid):
+        return name if self._is_absent[name] else ""
+
+    def _note_look(self, request: Request) -> None:
+        name = self.absent_program(request)
+        if name and self.is_probing(request.pid):
             self._add(self._probes, name, request.pid)
-        elif self._is_absent[name]:
-            self._misses.note_search(name)
+        elif name:
+            self._was_tried.setdefault(name, False)
             process = self._threads.get(request.pid, self._executor)
             process.sought, process.steps = name, _STEPS_MAX * (process.executable in _SHELLS)
 
@@ -324,8 +309,7 @@ class Recorder:
 
     def _note_lacked(self, process: _Process) -> None:
         while process.lacked:
-            if self._add_failed(process, process.lacked.pop(0)):
-                process.arguments = []
+            self._add_failed(process, process.lacked.pop(0))
 
     def _program_of(self, request: Request) -> str:
         """Return the program that a `RUN` call is meant to start."""
@@ -343,12 +327,11 @@ class Recorder:
             self._programs[program] = None
         return program
 
-    def _add_failed(self, process: _Process, path: str) -> bool:
-        """Take a path at which a process could not start a program; return whether it is the first."""
+    def _add_failed(self, process: _Process, path: str) -> None:
+        """Take a path at which a process could not start a program."""
         if process.failed and os.path.basename(process.failed[0]) != os.path.basename(path):
             self._note_failed_start(process)
         process.failed.append(path)
-        return len(process.failed) == 1
 
     def _note_refused_start(self, thread: int, path: str, error: int) -> None:
         """Take that a program was found, and could not be started."""
@@ -369,7 +352,7 @@ class Recorder:
         if existing and (interpreter := interpreter_of(existing)) and not os.path.exists(interpreter):
             name = interpreter if "/" in name else name
         process.has_missed |= not existing
-        self._misses.note_try(name, process.shell, process.arguments)
+        self._was_tried[name] = True
 
     def _name_of(self, paths: list[str]) -> str:
         """Return by which name the client would find a program that was sought at some paths."""
@@ -414,12 +397,6 @@ def _status_of(thread: int) -> tuple[bytes, int, int] | None:
         if found := _STATUS.search(file.read(512)):
             return found[1], int(found[2]), int(found[3])
     return None
-
-
-def _pipes_of(pid: int) -> set[str]:
-    with contextlib.suppress(OSError):
-        return {goal for one in (0, 1) if (goal := os.readlink(f"/proc/{pid}/fd/{one}")).startswith("pipe:")}
-    return set()
 
 
 def _is_alive(pid: int) -> bool:

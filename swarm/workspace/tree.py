@@ -12,7 +12,7 @@ import contextlib
 import os
 import shutil
 import stat
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias, final
 
@@ -59,6 +59,7 @@ class Tree:
         held: files that the executor keeps open from task to task; they are never replaced.
         unfillable: those of them that were placeholders when another version came.
         deferred: the folders that are still empty.
+        on_fill: is told how many bytes a placeholder is about to take.
         folder_times: of the given folders that `take_changes` has last found with another time.
     """
 
@@ -76,6 +77,7 @@ class Tree:
         self.twins: dict[str, list[str]] = {}
         self.folder_times: dict[str, int] = {}
         self.deferred: set[str] = set()
+        self.on_fill: Callable[[int], object] = int
         self._may_defer = False
         self._events, self._device = events, -1
         self._signatures: dict[str, int] = {}
@@ -207,6 +209,7 @@ class Tree:
         recipe = digest_of(data) if data else self.content.recipe(name)
         chunks = iter([data]) if data else self.content.read(name, recipe)
         first = next(chunks)
+        self.on_fill(-(-self.entries[name].size // status.st_blksize) * status.st_blksize)
         try:
             with _opened(path, status) as descriptor, open(descriptor, "r+b", closefd=False) as file:
                 file.seek(len(first))
@@ -252,6 +255,9 @@ class Tree:
             self.content.prefetch(sorted(wanted))
         except FileUnavailable:
             wanted.clear()
+        if self.content.originals:
+            sizes = {name: one.size for name, one in self.entries.items() if one.state in WITHHELD}
+            wanted.update(smallest_first(sizes, UNASKED_BYTES_MAX))
         for name, status in self._walk(""):
             if origin := self.placeholder_at(path := f"{self.root}/{name}", status):
                 with contextlib.suppress(FileUnavailable):

@@ -347,3 +347,23 @@ def test_a_file_that_appears_too_late_for_a_node_is_an_error(project):
 def test_a_node_that_sees_the_folder_finds_a_file_that_appears_at_a_named_path(tmp_path):
     code, printed, errors = submit_and_add_flag(tmp_path)
     assert (code, printed) == (0, "['go']\n"), errors
+
+
+def test_the_disk_option_counts_only_what_a_task_writes(project):
+    body = """
+    def measure(name):
+        write(name, "small")
+        size = len(read("big")[0])
+        time.sleep(1)
+        return size
+    add("make", lambda: write("big", "x" * 12_000_000))
+    for name in "ab":
+        add(name, measure, name, after=["make"], disk="3M")
+    with swarm.connect(CONNECT) as mesh:
+        print(*mesh.run_graph(graph).results().values())
+    """
+    assert run(project, body).stdout == "12000000 12000000\n"
+    greedy = body.replace(
+        'write(name, "small")', '[write(f"{name}{at}", "x" * 2_000_000) for at in range(3)]'
+    )
+    assert "more than its disk" in run(project, greedy, code=1).stderr

@@ -1,4 +1,4 @@
-"""Outside the project, a node's file stands in for the client's only if that is equal or absent."""
+"""Outside the project, a node's file stands in for the client's only if that is equal."""
 
 from __future__ import annotations
 
@@ -94,10 +94,12 @@ def test_a_stale_copy_beside_the_project_is_named_and_the_advice_helps(both):
 
 @pytest.mark.parametrize("size", [3, LARGE])
 @OTHER_PATH
-def test_a_file_stands_in_if_the_client_has_an_equal_one_or_none(both, size):
+def test_a_file_in_the_home_stands_in_only_if_the_client_has_an_equal_one(both, size):
     laptop, owner = both
     write({owner / "data/only": "a" * size, owner / "data/equal": "b" * size, "../data/equal": "b" * size})
     line = "cd ~/data; cat only equal | wc -c"
+    assert "data/only" in command(laptop, line, code=1)[1]
+    write({"../data/only": "a" * size})
     assert command(laptop, line)[0] == f"{2 * size}\n"
     status = (owner / "data/equal").stat()
     write({"../data/equal": "b" * (size - 1) + "c"})

@@ -70,7 +70,7 @@ def test_a_script_that_lacks_a_program_fails_and_loses_no_file(laptop):
 def test_only_the_files_of_doubtful_tasks_are_kept(laptop):
     script = """case $1 in
     in/deleted) /bin/false; rm $1;;
-    in/replaced) readpage $1 || cat $1; echo new > $1;;
+    in/replaced) command -v readpage || cat $1; echo new > $1;;
     in/appended) /bin/false; echo new >> $1;;
     in/clean) command -v nowhere
         $2 -c 'import sys; sys.path += ["own-packages"]; import prober' && rm $1;;

@@ -99,6 +99,8 @@ def launch(work: Work, args: JobArguments) -> int:
     with connect(args.home, args.mesh, "swarm submit") as opened:
         follow_settings(opened, work.words, args.env)
         submitter = follow_submitter(opened, args, work.is_map or work.has_steps)
+        if opened.shell_settings is not None and work.workspace is not None:
+            opened.shell_settings.unsent = work.workspace.unsent_options()
         job = new_job(
             opened,
             args.name or work.name,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import threading
 from collections.abc import Awaitable, Callable
 from queue import Empty, SimpleQueue
@@ -13,6 +14,7 @@ import trio
 
 from swarm.client.connection.engine import Engine, single_error
 from swarm.core.errors import ConnectionLost, LocalProtocolError
+from swarm.exec.ipc.variables import SESSION_MARK
 
 T = TypeVar("T")
 
@@ -42,6 +44,8 @@ class SessionLoop:
                     ready.set()
 
         def main() -> None:
+            if os.environ.get("SWARM_SCRIPT_PARENT") == str(os.getppid()):
+                os.access(SESSION_MARK, os.F_OK)
             try:
                 trio.run(run)
             except BaseException as error:

@@ -8,18 +8,24 @@ import os
 import pickle
 import re
 from collections.abc import Callable, Iterable
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.client.console.stderr import say
-from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, word_for
+from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, users_variables, word_for
+from swarm.client.specs.allowed_misses import allows_missing
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
 from swarm.core.errors import ConfigError
+from swarm.core.ids import short
 from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter, parse_submitter, this_shell
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
-from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.ipc.variables import NODE_ID_VARIABLE, NODE_VARIABLE
 from swarm.formats.secrets import looks_secret
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
+
+if TYPE_CHECKING:
+    from swarm.client.inference.secret_file import SecretFile
 
 _OF_LOGIN_OR_HARDWARE: Final = (
     r"(SSH_|DBUS_|SUDO_|PIP_|UV_|SSL_CERT_|PROCESSOR_).*|.*(_NUM_THREADS|_VISIBLE_DEVICES|_PROXY|_proxy|_CA_BUNDLE)"
@@ -39,15 +45,18 @@ class Settings:
 
     Args:
         is_mesh_utc: whether all nodes use UTC. If this computer does too, no zone is sent.
+        local_nodes: returns the ids of those on this computer.
 
     Attributes:
         given: names that the user sends in another way.
-        withheld: names of which the user has been told that they are not sent.
+        withheld: names that the work uses, and that only the nodes of this computer get.
+        unsent: the options that would send the files which the work names, and which stay here.
         submitter: the variables of `swarm.exec.ipc.submitter`; to be set before the first task.
         cure: how the user sends a secret, with ``{0}`` for its name.
     """
 
-    def __init__(self, is_mesh_utc: Callable[[], bool]) -> None:
+    def __init__(self, is_mesh_utc: Callable[[], bool], local_nodes: Callable[[], list[bytes]]) -> None:
+        self._local_nodes = local_nodes
         self._variables: dict[str, str] = {}
         self.cure = 'connect with environment={{"env_vars": {{"{0}": os.environ["{0}"]}}}}'
         self.given: set[str] = set()
@@ -59,6 +68,11 @@ class Settings:
         self._named: set[str] = set()
         self.withheld: set[str] = set()
         self._seen: set[bytes] = set()
+        self.unsent: list[str] = []
+        self._secrets: dict[str, str] = {}
+        self._files: list[SecretFile] = []  # earlier tasks may still need the earlier ones
+        self._applied: dict[tuple[bytes, bool], bytes] = {}
+        self._applied_with = self._variables
 
     def note(self, environment: bytes, texts: Iterable[bytes], values: Iterable[object] = ()) -> None:
         """Search what a task is made of.
@@ -111,22 +125,62 @@ class Settings:
 
     def current(self) -> dict[str, str]:
         """Return the variables that are sent: the same object for as long as they stay the same."""
+        if self.withheld and self._secrets != (secrets := self._secret_values()):
+            self._secrets = secrets
+            self._variables = self._variables.copy()
         if self._named or self.submitter:
             now = {name: os.environ[name] for name in sorted(self._named) if name in os.environ} | self._zone
             now |= self.submitter
             self._variables = self._variables if now == self._variables else now
         return self._variables
 
-    def applied(self, environment: bytes) -> bytes:
-        """Return an environment with the settings added."""
-        if not self._variables:
+    def applied(self, environment: bytes, is_named: bool = False) -> bytes:
+        """Return an environment with the settings. A job that `is_named` is the same on any computer."""
+        if not (self._variables or environment):
             return environment
+        if self._applied_with is not self._variables:
+            self._applied_with = self._variables
+            self._applied.clear()
+        if (environment, is_named) not in self._applied:
+            self._applied[environment, is_named] = self._with_settings(environment, is_named)
+        return self._applied[environment, is_named]
+
+    def _with_settings(self, environment: bytes, is_named: bool) -> bytes:
         from swarm.client.specs.environments import with_variables  # most programs need no environment
 
         own = described(environment).variables
         kept = self._zone if "TZ" in own else {}
         more = {name: text for name, text in self._variables.items() if name not in own and name not in kept}
+        if (text := (own | more).get(SUBMITTER_VARIABLE)) and not is_named:
+            more |= self._completed(parse_submitter(text)).variables()
         return with_variables(environment, more, self) if more else environment
+
+    def _completed(self, shell: Submitter) -> Submitter:
+        """Return a submitter with what work needs to move home. That of plain futures has only a umask."""
+        if shell.locale is None and NODE_VARIABLE not in os.environ:
+            shell = this_shell(list(map(short, self._local_nodes())))._replace(
+                umask=shell.umask, is_reviewed=shell.is_reviewed, may_repeat=shell.may_repeat
+            )
+        is_on_laptop = NODE_VARIABLE not in os.environ
+        names = watched_variables() if is_on_laptop else shell.variable_names
+        shell = shell._replace(
+            is_judged=True,
+            variable_names=sorted({*names, *(() if allows_missing() else self._secrets)}),
+            unsent=[*self.unsent, *[f"--env {name}" for name in self._secrets]]
+            if self.submitter
+            else shell.unsent,
+        )
+        if self._secrets and shell.home and (is_on_laptop or os.environ.get(NODE_ID_VARIABLE) in shell.home):
+            from swarm.client.inference.secret_file import SecretFile  # most work names no secret
+
+            self._files.append(file := SecretFile(self._secrets))
+            shell = shell._replace(
+                secret_names=list(self._secrets), secret_file=file.path, secret_version=file.version
+            )
+        return shell
+
+    def _secret_values(self) -> dict[str, str]:
+        return {name: os.environ[name] for name in sorted(self.withheld) if name in os.environ}
 
     def may_send(self, name: str, value: str, environment: bytes = b"", text: bytes = b"") -> bool:
         """Return whether a variable may leave unasked; if not, say so once, unless the task has it anyway."""
@@ -135,8 +189,10 @@ class Settings:
             return True
         is_given = name in self.given or (environment and name in described(environment).variables)
         is_in_task = len(value) >= 8 and os.fsencode(value) in text
-        if not (is_given or is_in_task or name in self.withheld):
+        is_news = not (is_given or name in self.withheld)
+        if is_news:
             self.withheld.add(name)
+        if is_news and not is_in_task:
             why = (
                 f"it looks like a secret); to send it, {self.cure.format(name)}"
                 if is_text
@@ -144,6 +200,11 @@ class Settings:
             )
             say(f"swarm: not sending the variable {name} ({why}\n")
         return False
+
+
+def watched_variables() -> list[str]:
+    """Return the names of those that work must not do without, unless the user accepts that."""
+    return [] if allows_missing() else list(filter(_is_portable, users_variables()))
 
 
 @functools.lru_cache(1024)

@@ -29,6 +29,8 @@ def run_process(parent: Pid, function: Callable[..., Any], /, *args: Any, **kwar
     Raises:
         AttemptFailed: the process did not exit with 0.
     """
+    assert current.attempt is not None, "a task is running"
+    current.attempt.is_process = True
     try:
         is_standalone = any([function is one for one in standalone.functions])
         close = _begin_standalone() if is_standalone else _begin(parent)

@@ -156,7 +156,7 @@ class MapReuse:
             if run := self._finished.get(key):
                 self._pairs[run.task.origin] = _Pair(mesh, root, run, self._commands[index])
         records = [run.task.record for run in finished if run.task.record]
-        self._settings = SettingsCheck(mesh, records)
+        self._settings = SettingsCheck(mesh, records, environment)
         saved = {name for record in records for name in record.created}
         saved.update([path.relative_to(root).as_posix() for path in destinations if root in path.parents])
         self._workspace = WorkspaceVersion(environment, Path(), saved) if workspace_in(environment) else None

@@ -53,9 +53,9 @@ class Present(NamedTuple):
 class SettingsCheck:
     """Compares all but the workspace for some records; raises SwarmError if the mesh is out of reach."""
 
-    def __init__(self, mesh: WorkSession, records: Iterable[TaskRecord]) -> None:
+    def __init__(self, mesh: WorkSession, records: Iterable[TaskRecord], environment: bytes) -> None:
         used = {(record.node, file) for record in records for file in record.node_files}
-        self._changed = changed_files(mesh, used)
+        self._changed = changed_files(mesh, used, environment)
 
     def change_of(self, record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
         """Return why a run in an `earlier` environment does not count in another, else ""."""
@@ -88,7 +88,7 @@ class RecordCheck:
         environment = job.builder.environment
         layers = job.builder.folder_layers(environment) if job.builder.folder_layers else []
         self.indexes = [index_of(layer_untrusted(layer.read())) for layer in layers]
-        self._settings = SettingsCheck(mesh, records.values())
+        self._settings = SettingsCheck(mesh, records.values(), environment)
         self._identity = workspace_in(environment)
         self._workspace = functools.cache(
             lambda: WorkspaceVersion(environment, script, updated.own if updated else ())
@@ -213,6 +213,7 @@ def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, 
         record.obstacle: bool(record.obstacle),
         f"the variable {''.join(variables[:1])} has changed": bool(variables),
         "the command's script, or a file that it names, has changed": before.working_dir != now.working_dir,
+        "a variable that is not sent has changed": shells[0].secret_version != shells[1].secret_version,
         "the locale has changed": shells[0].locale != shells[1].locale,
         "PATH leads to other programs": programs[0] != programs[1],
         "packages have changed": has_other_packages and record.uses_packages,

@@ -17,6 +17,7 @@ from swarm.exec.runtime.reuse.script_environment import is_written_by_script
 from swarm.wire.layer_views import FILE, REMOVED, encoded
 from swarm.workspace.manifest import WITHHELD, Entry
 from swarm.workspace.observations import digest_at, version_at, version_of
+from swarm.workspace.paths import is_withheld
 from swarm.workspace.steps.task_record import TaskRecord, behind_links, digest_of_names
 
 
@@ -61,6 +62,7 @@ class WorkspaceVersion:
         entry = self._entries.get(self._layout.tree_name(name))
         if entry is None or wanted[:1] != FILE:
             return entry is None and wanted == REMOVED
+        may_fetch = may_fetch and not is_withheld(self._root / name)  # reading it would stop this script
         digest = entry.data[:DIGEST_SIZE] or (digest_at(self._root / name) if may_fetch else b"")
         return wanted == FILE or wanted[1 : 1 + DIGEST_SIZE] == digest
 

@@ -29,6 +29,10 @@ class Submitter(NamedTuple):
         is_checked: whether the results of other nodes are compared with those of `home`.
         umask: of its shell; None on Windows.
         variable_names: of the user's variables, sent or not.
+        is_judged: whether functions and scripts that lack something here move to a node that has it.
+        secret_names: of the variables that the work names, and that only `home` gets.
+        secret_file, secret_version: see `swarm.client.inference.secret_file`.
+        unsent: the options that would send all that the work is known to name and to lack.
     """
 
     home: list[str]
@@ -39,6 +43,11 @@ class Submitter(NamedTuple):
     is_checked: bool = False
     umask: int | None = None
     variable_names: Sequence[str] = ()
+    is_judged: bool = False
+    secret_names: Sequence[str] = ()
+    secret_file: str = ""
+    secret_version: str = ""
+    unsent: Sequence[str] = ()
 
     def variables(self) -> dict[str, str]:
         """Return what :func:`enter_submitter` reads."""
@@ -87,10 +96,11 @@ def umask_variables() -> dict[str, str]:
 
 def inherited_shell() -> Submitter:
     """Return the submitter of the script or task that this process is; it has no nodes if there is none."""
-    return _parsed(os.environ.get(SUBMITTER_VARIABLE, "[[], {}, null]"))
+    return parse_submitter(os.environ.get(SUBMITTER_VARIABLE, "[[], {}, null]"))
 
 
-def _parsed(text: str) -> Submitter:
+def parse_submitter(text: str) -> Submitter:
+    """Return the submitter in a value of that variable."""
     import json  # most executors need none
 
     return Submitter(*json.loads(text)[: len(Submitter._fields)])
@@ -100,10 +110,15 @@ def enter_submitter(variables: dict[str, str]) -> None:
     """In an executor: take the submitter's settings that suit this node, given an environment's variables."""
     if SUBMITTER_VARIABLE not in variables:
         return
-    _entered[0] = given = _parsed(variables[SUBMITTER_VARIABLE])
+    _entered[0] = given = parse_submitter(variables[SUBMITTER_VARIABLE])
     for name, value in given.search_paths.items() if is_home() else ():
         folders = os.pathsep.join(filter(None, [value, os.environ.get(name)])).split(os.pathsep)
         os.environ[name] = os.pathsep.join(dict.fromkeys(folders))
+    if given.secret_file and is_home():
+        import json  # most executors need none
+
+        with contextlib.suppress(OSError):  # its program has ended, so work that needs them is stopped
+            os.environ.update(json.loads(Path(given.secret_file).read_bytes()))
     if given.umask is not None:
         task_umask[0] = given.umask & 0o077  # the executor has to read its own files
         os.umask(task_umask[0])
@@ -122,9 +137,9 @@ def is_home() -> bool:
 
 
 def may_go_home() -> bool:
-    """Return whether a command that fails without an effect runs again on the submitter's computer."""
+    """Return whether work that is stopped before any effect runs again on the submitter's computer."""
     given = _entered[0]
-    return given.is_reviewed and given.may_repeat and bool(given.home) and not is_home()
+    return given.may_repeat and bool(given.home) and not is_home()
 
 
 def locale_text() -> str:

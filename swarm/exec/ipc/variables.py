@@ -72,3 +72,7 @@ COMMANDS_VARIABLE: Final = "SWARM_OWN_EXECUTORS"
 """The commands of the node's own executors by name, as JSON; from the daemon to its fork server only."""
 AS_SUBMITTED_VARIABLE: Final = "SWARM_FILES_AS_SUBMITTED"
 """In an environment whose calls do not ask for what earlier calls wrote, although they have inputs."""
+
+SESSION_MARK: Final = "/dev/null/session"
+"""The thread that connects a script to its mesh tests this path. A script that starts again finds the tasks
+of its earlier attempts, so the tracer takes those connections for no effect."""

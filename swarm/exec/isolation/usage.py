@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import struct
 import time
 from collections.abc import Container
 from pathlib import Path
@@ -18,6 +19,9 @@ from typing import Final
 PROC: Final = Path("/proc")
 
 _BLOCK_SIZE: Final = 512
+_GIVEN: Final = "environment/given"
+_GIVEN_ROW: Final = struct.Struct("dq")
+_GIVEN_BYTES_MAX: Final = 16 * 1024 * 1024
 _LOOKING: Final = 0o500
 """Bits of a folder's mode that its owner needs to count what is in it."""
 _EXITING: Final = 4
@@ -299,6 +303,24 @@ def folder_bytes(folder: Path, since: float = 0.0, unlocks: bool = False) -> int
                             Path(entry.path).chmod(about.st_mode | _LOOKING)
                             unlocked.callback(_lock_again, Path(entry.path), about.st_mode)
     return size
+
+
+def note_given(home: Path, size: int) -> None:
+    """Take that swarm puts a file of so many bytes into an executor's scratch folder; raises OSError."""
+    path = home / _GIVEN
+    path.parent.mkdir(exist_ok=True)
+    with path.open("ab") as log:
+        log.write(_GIVEN_ROW.pack(time.time(), size))
+
+
+def given_bytes(home: Path, since: float) -> int:
+    """Return the sum of those sizes since a time. They are not the task's doing."""
+    with contextlib.suppress(OSError, struct.error):
+        # The node reads this too, and a task may have put a pipe there.
+        with os.fdopen(os.open(home / _GIVEN, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW), "rb") as log:
+            rows = _GIVEN_ROW.iter_unpack(log.read(_GIVEN_BYTES_MAX) or b"")
+        return sum([size for at, size in rows if at >= since])
+    return 0
 
 
 def _lock_again(folder: Path, mode: int) -> None:

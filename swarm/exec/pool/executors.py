@@ -64,7 +64,7 @@ from swarm.exec.pool.hibernation import Hibernation
 from swarm.exec.pool.link import ExecutorLink
 from swarm.exec.pool.pins import reset_pins
 from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
-from swarm.exec.pool.watchdog import Watchdog
+from swarm.exec.pool.watchdog import TOO_SMALL, Watchdog
 from swarm.wire.executor_frames import (
     CLAIM,
     GRACE,
@@ -713,7 +713,8 @@ class ExecutorPool:
             self._counts["bad_frames"] += 1
         if link.offence is not None and link.offence[0]:
             handle, why, seen_s, fault = link.offence
-            failure = Failure(fault, "", why, link.last_output())
+            kind = ERROR_TASK if fault == TOO_SMALL else fault
+            failure = Failure(kind, "", why, link.last_output(), is_of_node=fault == TOO_SMALL)
             self._on_frame(link.executor, [[STOPPED, handle, failure.to_wire(), seen_s]])
         del self._links[link.executor]
         self._link_ended.set()

@@ -48,6 +48,8 @@ OFFENCE_MIN: Final = 64 * MIB
 """Nobody goes for the sake of others who has less than this above what he asked for."""
 LEFT_MIN: Final = 32 * MIB
 """No executor goes for less memory than this that tasks have left: a fresh one has some, too."""
+TOO_SMALL: Final = -1
+"""The fault of a task that has outgrown this node's memory, and may fit another's."""
 
 
 class Asked(NamedTuple):
@@ -424,7 +426,8 @@ class Watchdog:
     def _judge(self, uses: list[Use], rest: Rest) -> tuple[dict[int, str], int, bool]:
         """Return who has to stop and why, whose fault that is, and whether it is for what others left."""
         limits, is_on = self._limits, self._limits.sandbox != NONE
-        if not (is_on and any([_own_offence(use, limits) for use in uses])):
+        has_offender = is_on and any([_own_offence(use, limits) for use in uses])
+        if not has_offender:
             bounds = [size for size in (limits.memory_bytes if is_on else 0, self._memory_bytes_max) if size]
             is_short = is_on and 0 <= rest.memory_bytes < rest.memory_bytes_min
             for most_bytes in bounds or [0]:
@@ -432,7 +435,7 @@ class Watchdog:
                     return found, ERROR_NODE, True
         found = judge(uses, limits, rest) if is_on else {}
         if found:
-            return found, ERROR_TASK, False
+            return found, ERROR_TASK if has_offender else TOO_SMALL, False
         if is_on:
             found = judge_blameless(uses, limits, rest)
         return found or judge_share(uses, self._memory_bytes_max), ERROR_NODE, False
@@ -465,6 +468,8 @@ class Watchdog:
             files.turnover_bytes, files.counted_at = self._turnover_bytes, start
             files.size_bytes = usage.folder_bytes(target.home, target.since)
             files.size_bytes += usage.nameless_bytes(target.home, pids, target.since)
+            if files.size_bytes > (target.asked.disk_bytes or self._limits.disk_bytes) > 0:
+                files.size_bytes -= usage.given_bytes(target.home, target.since)
             took_s = time.perf_counter() - start
             files.due = start + took_s * _SHARE_MAX * len(self._runs)
             self._counting_s += took_s

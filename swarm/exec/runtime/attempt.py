@@ -49,8 +49,11 @@ class Attempt:
         saving: the state of its checkpoints, from the first use.
         staged: the paths that a call has returned as results.
         step: the order that its payload has ended with, if any.
-        trace: of the last program, script or step that it has tried to start.
+        trace: of its call, or of the last program, script or step that it has tried to start.
         cpu_s, waited_s: how long its commands have computed, and how long they neither computed nor queued.
+        lack: that of a `FileUnavailable` that has stopped it or one of its calls.
+        has_evidence: whether the leader may let another run count.
+        is_process: whether its function has begun to run as a process or an actor.
     """
 
     # Few attempts change these, and tiny tasks would pay for setting them.
@@ -61,6 +64,9 @@ class Attempt:
     trace = Trace()
     cpu_s = 0.0
     waited_s = 0.0
+    lack = ""
+    has_evidence = False
+    is_process = False
 
     def __init__(
         self,

@@ -220,6 +220,7 @@ class ExecutorEnvironment:
         current.return_files = tree.return_so_far
         order_listings(tree.home, tree.header)
         tree.watch()
+        tree.watch_variables()
 
     def _keep_for_scripts(self, packed: bytes, archives: list[TaskInput]) -> None:
         folder = self._home / "environment"

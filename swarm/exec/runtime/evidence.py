@@ -79,7 +79,7 @@ def run_with_evidence(
     except AttemptFailed as error:
         # A failure with a type is swarm's own, such as a file that cannot arrive, or an exception.
         is_of_work = not error.failure.type_name or (error.failure.traceback and not error.failure.status)
-        if (attempt.trace.is_complete or is_home()) and (is_of_work or attempt.trace.outside):
+        if (attempt.trace.is_complete or is_home()) and (is_of_work or attempt.trace.outside or attempt.lack):
             tell(evidence_of(attempt, has_workspace, lambda: _excerpts("", io.BytesIO(printed)), fan_out))
         raise
     if attempt.trace.is_complete or is_home():
@@ -88,9 +88,12 @@ def run_with_evidence(
 
 
 def evidence_of(
-    attempt: Attempt, has_workspace: bool, sample: Callable[[], Sample], fan_out: str = ""
+    attempt: Attempt, has_workspace: bool, sample: Callable[[], Sample] | None = None, fan_out: str = ""
 ) -> bytes:
-    """Return the packed evidence of an attempt; `sample` is called if a check may need it."""
+    """Return the packed evidence of an attempt; `sample` is called if a check may need it.
+
+    Without one, the work is not compared with a run at home.
+    """
     trace = attempt.trace
     settings, doubts = submitter(), judge(trace)
     lasting = judge(trace, confirmed=doubts)
@@ -105,12 +108,14 @@ def evidence_of(
         )
         for one in doubts
     ]
+    if attempt.lack:  # it was killed, which explains the others
+        told = [Doubt("something was not sent")]
     if len(told) > DOUBTS_MAX:
         told[DOUBTS_MAX:] = [Doubt("many things went wrong")]
     evidence = Evidence(
         tuple([parse_short(one, NODE_ID_SIZE) for one in settings.home]),
         has_workspace,
-        settings.is_checked,
+        settings.is_checked and sample is not None,
         trace.is_repeatable and settings.may_repeat,
         _system_of(attempt.job),
         tuple(trace.builds.items()),
@@ -120,9 +125,10 @@ def evidence_of(
         fan_out=fan_out,
         cpu_s=attempt.cpu_s,
         waited_s=attempt.waited_s,
+        lack=attempt.lack,
     )
     return evidence._replace(
-        sample=tuple(sample().items()) if _is_sampled(attempt, evidence) else ()
+        sample=tuple(sample().items()) if sample and _is_sampled(attempt, evidence) else ()
     ).packed()
 
 

@@ -37,6 +37,7 @@ from swarm.exec.isolation.usage import children_of, is_ending
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.calls.thread_limits import ThreadLimits
+from swarm.exec.runtime.checks.judged_work import JudgedWork
 from swarm.exec.runtime.checks.leak_check import Leftovers
 from swarm.exec.runtime.checks.usage_check import Reckoning
 from swarm.exec.runtime.current import current
@@ -142,7 +143,7 @@ class Runner:
         self._function: TaskInput | None = None  # of the last frame that named one
         self._made: tuple[str, list[Any]] | None = None  # stem and outputs of the last frame, if it succeeded
         self._python = PythonRunner(self._teller, self._functions, store, self._end_start)
-        self._observer: CallRecords | StackedSteps | None = None
+        self._observer: CallRecords | StackedSteps | JudgedWork | None = None
         self._has_run_in_tree = False
         self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
@@ -343,8 +344,9 @@ class Runner:
             outbox.flush_within(RESULT_DELAY_MAX_S)
         try:
             verdict, body = DONE, self._enter_and_run(attempt, has_time)
-            # A task that was sent ahead of this one lacks its layer.
-            self._made = (attempt.stem, body) if len(body) <= attempt.output_count else None
+            # A task that was sent ahead of this one lacks its layer, or may need another run's result.
+            is_final = len(body) <= attempt.output_count and not attempt.has_evidence
+            self._made = (attempt.stem, body) if is_final else None
         except BaseException as error:
             verdict, body = FAILED, self._failure_of(error, attempt).to_wire()
             self._made = None
@@ -397,6 +399,8 @@ class Runner:
         if not self._has_run_in_tree:
             self._has_run_in_tree = True
             self._observer = self._observer_for(tree)
+            if submitter().is_judged and POOL_VARIABLE not in os.environ:  # a pool judges its own calls
+                self._observer = JudgedWork(tree, self._observer, self._tell_evidence)
         if attempt.payload.endswith(STEP_MARK):
             from swarm.exec.runtime.steps.stacked_steps import begin_step  # only graphs need it
 
@@ -557,6 +561,8 @@ class Runner:
         return run_with_evidence(context, run, stream, self._tell_evidence, fan_out)
 
     def _tell_evidence(self, evidence: bytes) -> None:
+        assert current.attempt is not None, "a task is running"
+        current.attempt.has_evidence = True
         self._outbox.put(pack_executor_frame([EVIDENCE, self._outbox.handle, evidence]))
 
     def _say(self, stream: int, data: bytes) -> None:

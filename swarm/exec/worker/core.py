@@ -307,7 +307,7 @@ class ExecCore:
             self._dispatcher.restart(run, "its input was cancelled")
             return
         assignment = run.assignment
-        if len(outputs) == assignment.output_count:
+        if len(outputs) == assignment.output_count and not run.evidence:
             self._dispatcher.pass_on(run, outputs)
         # The executor goes on first: the new outputs may kill it, because what is next in it uses old ones.
         self._dispatcher.advance(self._dispatcher.detach(run), now)
@@ -374,7 +374,7 @@ class ExecCore:
             self.lifecycle.withdraw(run)
 
     def on_task_evidence(self, executor: int, handle: int, evidence: bytes) -> None:
-        """A command is about to end, and its completion is to carry this."""
+        """A run is about to end, and its completion is to carry this."""
         run = self._sent_run(executor, handle)
         if run is not None:
             run.evidence = evidence

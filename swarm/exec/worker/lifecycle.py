@@ -129,7 +129,7 @@ class Lifecycle:
         return False
 
     def _return_followers(self, name: ObjectName) -> None:
-        """Give back the runs that were ordered ahead of an output whose task has written files."""
+        """Give back the runs that were ordered ahead of an output that has files or may not count."""
         entry = self._table.find(name)
         assert entry is not None, "the output is stored"
         entry.has_layer = True
@@ -208,7 +208,7 @@ class Lifecycle:
             self._table.store((assignment.job, assignment.task, index), outputs[index], is_cached)
             if self._table.settled or self._table.displaced:
                 self._inputs.update_runs()
-            if len(outputs) > assignment.output_count:
+            if len(outputs) > assignment.output_count or run.evidence:
                 self._return_followers((assignment.job, assignment.task, index))
 
     def fail_interrupted(self, now: float) -> None:

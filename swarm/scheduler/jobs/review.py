@@ -1,4 +1,4 @@
-"""Which run of a traced command counts, and where the task runs next until one does.
+"""Which run of traced work counts, and where the task runs next until one does.
 
 *Home* is the submitter's own node. A task is *open* from its first run that is held back until a run counts.
 
@@ -13,6 +13,7 @@ Otherwise                     A run that failed, or in which a program crashed, 
 
 A run that is not repeatable counts as it is. Any other of a kind that has differed never does, even if its
 task has to wait for home. A home that cannot start a program is a node like the others.
+Functions and scripts have no checks, and send evidence only if they had trouble, or run again at home.
 All of this is soft state; `swarm.scheduler.validation.reviewer` records the choices.
 """
 
@@ -168,6 +169,8 @@ class Review:
         return [run.node] if needs_sample else home
 
     def _without_home(self, runs: list[Run], able: list[NodeId]) -> Run | list[NodeId]:
+        if len(runs) == 1 and runs[0].evidence.lack and runs[0].evidence.home and able:
+            return able  # a script is stopped early only in its first attempt
         best = max([one for one in reversed(runs) if not self._check_of(one)], key=self._merit)
         tried, unstarted = [one.node for one in runs], best.evidence.unstarted
         others = [node for node in able if node not in tried]
@@ -289,7 +292,9 @@ class Review:
         lasting = [one for one in run.evidence.doubts if not (one.build or one.missing)]
         for name in () if winner.evidence.unstarted or winner.status else run.evidence.unstarted:
             _put(self._found, name.rpartition("/")[2], True)
-        if extra or (run.completion.failure is not None and not winner.status):
+        if run.evidence.lack:
+            self._note_discarded(run, "")  # the user has had a line for all nodes
+        elif extra or (run.completion.failure is not None and not winner.status):
             what = extra[0].text if extra else run.status
             self.contradicted[run.node] = (self.contradicted.get(run.node, (0, ""))[0] + 1, what)
             self._note_discarded(run, f"{what} there, which no second run confirmed")

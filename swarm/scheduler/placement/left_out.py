@@ -3,7 +3,8 @@
 A node gossips its Python. That it cannot build an environment or lacks a program is known only from a failed
 attempt, after which like tasks go elsewhere for a while. A job's watchers get rows ``[node, why, python]``,
 where `python` is the option that rules the node out, if that is the cause. The name of a missing program and
-the node's system may follow. A new leader finds all this anew.
+the node's system may follow. A row without a node tells what keeps work at home. A new leader finds all
+this anew.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import DecodeError
+from swarm.core.ids import NodeId
 from swarm.core.machines import OS_TAG
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.review import PROGRAM_PAUSE_S, Exclusion
@@ -33,7 +35,7 @@ def note_unfit(job: Job, options: TaskOptions, workers: list[Worker], now: float
         why = worker.why_other_python(options)
         if why and worker.why_unfit(options) == why:
             python = options.python_need()
-            _note(job, worker, python.encode(), f"Python {worker.python}", python)
+            _note(job, worker.node, python.encode(), f"Python {worker.python}", python)
         elif not worker.may_build(options.environment, now):
             _note_passed_over(job, options, worker, without_attachment(options.environment), workers)
 
@@ -41,10 +43,12 @@ def note_unfit(job: Job, options: TaskOptions, workers: list[Worker], now: float
 def note_unmet_need(
     job: Job, task: Task, worker: Worker, failure: Failure, workers: list[Worker], now: float
 ) -> None:
-    """Have like tasks avoid a node that could not build a task's environment or lacks its program."""
+    """Have like tasks avoid a node that lacks a task's environment, program, files or memory."""
     if failure.is_missing_program():
         program = failure.message.partition("'")[2].partition("'")[0]
         leave_out(job, task, worker, Exclusion(failure.message, PROGRAM_PAUSE_S, program), workers, now)
+    elif failure.is_of_node:
+        leave_out(job, task, worker, Exclusion(failure.message, REBUILD_PAUSE_S), workers, now)
     elif need := without_attachment(task.spec.options.environment):
         worker.avoid(need, failure.message, now, now + REBUILD_PAUSE_S)
         _note_passed_over(job, task.spec.options, worker, need, workers)
@@ -67,10 +71,17 @@ def leave_out(
     return is_new
 
 
+def note_kept_home(job: Job, why: str) -> None:
+    """Tell why some of a job's work runs on the submitter's node."""
+    _note(job, b"", why.encode(), why, "")
+
+
 def program_of(job: Job, task: Task) -> bytes:
-    """Return what is equal for a job's tasks that start the same program; b"" until a node is left out."""
-    if not job.misses_program or task.spec.kind != KIND_PROGRAM:
+    """Return what is equal for a job's tasks with one program or function; b"" until a node is left out."""
+    if not job.misses_program:
         return b""
+    if task.spec.kind != KIND_PROGRAM:
+        return b"function " + job.job + str(task.spec.function).encode()
     try:
         order = unpack_untrusted(task.spec.payload)
     except DecodeError:
@@ -88,10 +99,10 @@ def _note_passed_over(
     """Note a node unless no other fits: then the task's own error says it all."""
     if (worker.node, need) not in job.left_out and not worker.why_unfit(options):
         if any([other is not worker and not other.why_unfit(options) for other in workers]):
-            _note(job, worker, need, worker.failed_builds[need][1], "")
+            _note(job, worker.node, need, worker.failed_builds[need][1], "")
 
 
-def _note(job: Job, worker: Worker, need: bytes, why: str, python: str) -> None:
-    if (worker.node, need) not in job.left_out and len(job.left_out) < ROWS_MAX:
-        job.left_out[(worker.node, need)] = [worker.node, why, python]
+def _note(job: Job, node: NodeId, need: bytes, why: str, python: str) -> None:
+    if (node, need) not in job.left_out and len(job.left_out) < ROWS_MAX:
+        job.left_out[(node, need)] = [node, why, python]
         job.changed = True

@@ -32,6 +32,8 @@ NODE_FAULT_PAUSE_S: Final = 10.0
 node."""
 CRASH_PAUSE_S: Final = 120.0
 """How long a task that has crashed twice waits for another node: a wheel may crash on one processor only."""
+TRIED_BEFORE_HOME: Final = 2
+"""After so many attempts that lacked something or were killed, a task waits for `_last_resorts`."""
 ROUND_TRIP_S: Final = 0.001
 """What an order and its report take, unless the node is the leader's own."""
 TIE_S: Final = 0.00001
@@ -104,6 +106,8 @@ def without_failed_builds(job: Job, task: Task, workers: list[Worker], now: floa
     """Return the nodes not known to lack the task's environment or program; all when no other fits."""
     options, tried = task.spec.options, task.failed_builds or []
     others = [one for one in workers if one.node not in tried and one.may_build(options.environment, now)]
+    if len(tried) + task.deaths >= TRIED_BEFORE_HOME:
+        others = _last_resorts(job, task, others) or others
     if program := program_of(job, task):
         others = [one for one in others if one.may_build(program, now)]
         # If all lack it, a second attempt on one node ends the task.
@@ -111,6 +115,15 @@ def without_failed_builds(job: Job, task: Task, workers: list[Worker], now: floa
     elif len(others) == len(workers):
         return workers
     return _or_all(others, workers, task)
+
+
+def _last_resorts(job: Job, task: Task, workers: list[Worker]) -> list[Worker]:
+    """Return of the nodes on which a task has not failed its submitter's, or else those with most memory."""
+    failed_on = task.failed_on or {}
+    left = [one for one in workers if one.node not in failed_on and one.could_run(task.spec.options)]
+    most_bytes = max([one.memory_bytes for one in left], default=0)
+    home = [one for one in left if one.node in job.home]
+    return home or [one for one in left if one.memory_bytes >= ALIKE * most_bytes]
 
 
 def _or_all(preferred: list[Worker], workers: list[Worker], task: Task) -> list[Worker]:

@@ -77,6 +77,8 @@ def _why_again(term: Term, facts: list[Completion]) -> str:
     for fact in facts:
         if fact.attempt == started_attempt(starts[-1]) and fact.node == place[:NODE_ID_SIZE]:
             failure = fact.failure
+            if fact.evidence:  # it has moved to its submitter's node
+                return "" if failure else f"{name} lacks a program or file of yours"
             if failure is None:
                 return f"its result on {name} was lost"
             return "" if failure.spares_node() else f"it failed on {name}: {failure.message[:200]}"

@@ -1,4 +1,4 @@
-"""Holding back the runs of traced commands until `swarm.scheduler.jobs.review` lets one count.
+"""Holding back the runs of traced work until `swarm.scheduler.jobs.review` lets one count.
 
 A run that is held back is a fact like any other, and its task is READY again. The choice of a run depends on
 what was known and who was there, and a client may have saved its files. So it is recorded as a fact too
@@ -16,7 +16,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.review import Review, Run
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.left_out import leave_out
+from swarm.scheduler.placement.left_out import leave_out, note_kept_home
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import Worker
@@ -94,6 +94,8 @@ class Reviewer:
         if isinstance(decision, list):
             review.wanted[task.index] = self._of_other_platform(decision, last)
             task.is_unplanned = True
+            if last.evidence.lack and has_home:
+                note_kept_home(job, last.evidence.lack)
             return None
         self._records.add_completion(job.job, choice_of(decision.completion, decision.node))
         return self._close(job, review, task, runs, decision, now)

@@ -101,8 +101,8 @@ def judge(
 
 
 def unstarted(trace: Trace) -> list[str]:
-    """Return the programs that the work could not start, and for which no fallback ran."""
-    names = [one.name for one in trace.missing if one.was_tried and not one.has_fallback]
+    """Return the programs that the work could not start."""
+    names = [one.name for one in trace.missing if one.was_tried]
     if HARD_LINKS in trace.denied and not all(map(_has_ended_well, trace.children)):
         names.append("ln")  # a phone has that program, but it cannot work there
     return names

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 HARD_LINKS: Final = "hard links"
 """In `Trace.denied`, if the work has tried to make one on Android, which forbids them."""
-_SOURCE_ENDINGS: Final = (
+SOURCE_ENDINGS: Final = (
     *(".py", ".sh", ".bash", ".zsh", ".pl", ".pm", ".rb", ".r", ".jl", ".js", ".mjs", ".lua", ".php", ".awk"),
     *(".mk", "makefile"),
 )
@@ -46,7 +46,7 @@ class Missing(NamedTuple):
     Attributes:
         name: as it is searched on PATH, or a path, which may be relative to the work's folder.
         was_tried: False if the work has only looked for it, as ``command -v`` and `shutil.which` do.
-        has_fallback: after each try, another program has succeeded in its place.
+        has_fallback: is in the traces that nodes of 0.9 return to a pool, and means nothing now.
     """
 
     name: str
@@ -99,7 +99,7 @@ class Trace(NamedTuple):
         return {
             name
             for name in self.read - self.written
-            if name.lower().endswith(_SOURCE_ENDINGS) or name.rpartition("/")[2] in started
+            if name.lower().endswith(SOURCE_ENDINGS) or name.rpartition("/")[2] in started
         }
 
     @property

@@ -114,21 +114,12 @@ def doubts(trace, **known):
         ("absent in; cat in", True),
         ("absent in || true; cat in", True),
         ("(absent in; cat in) | sort", True),
-        ("absent -V || cat in; absent in > out; cat out", True),
-        ("absent -V || cat in; absent in | cat", True),
-        ("absent in || { echo no absent >&2; cat in; }", False),
-        ("absent in || cat in", False),
-        ("env absent in >/dev/null 2>&1 || { echo slow >&2; /bin/cat in; }", False),
-        ("x=$(absent 'a;b') || x=$(cat in)", False),
-        ("if ! absent in; then cat in; fi", False),
-        ("if absent in; then :; else cat in; fi", False),
-        ("echo 'cd /; (absent || id) | cat' > job; $0 job", False),
-        ("absent in > out 2>/dev/null || cat in > out", False),
-        ("(absent in || cat in) | sort", False),
+        ("absent in || { echo no absent >&2; cat in; }", True),
+        ("if ! absent in; then cat in; fi", True),
         ("if command -v absent; then absent; else echo no absent >&2; fi", False),
     ],
 )
-def test_a_missing_program_is_a_doubt_and_a_miss_unless_a_fallback_ran(traced, shell, line, is_unstarted):
+def test_a_missing_program_is_a_doubt_and_a_miss_if_it_was_tried(traced, shell, line, is_unstarted):
     trace = traced(line, shell)
     assert doubts(trace)[0] == "missing absent"
     assert "missing absent" not in doubts(trace, absent_at_home=absent_here(["absent", "sh"]))
@@ -192,13 +183,11 @@ def test_a_confirmed_status_stays_doubtful_in_work_that_replaces_files(traced, t
 
 
 @pytest.mark.parametrize("shell", [False, True])
-@pytest.mark.parametrize(("then", "is_unstarted"), [("gzip in", False), ("rm in", True), ("id", True)])
-def test_a_fallback_of_python_works_on_the_same_operands(traced, system, shell, then, is_unstarted):
-    is_unstarted |= system == "termux" and not shell  # no call shows the missing program's operands
-    first, second = [one if shell else one.split() for one in ("absent -9 in", then)]
+def test_a_program_that_python_tries_is_a_miss_even_if_another_does_its_work(traced, shell):
+    first, second = [one if shell else one.split() for one in ("absent -9 in", "gzip in")]
     code = f"from subprocess import run\ntry: run({first!r}, shell={shell})\nexcept OSError: pass\n"
     trace = traced(f"{code}run({second!r}, shell={shell})", sys.executable)
-    assert unstarted(trace) == ["absent"] * is_unstarted
+    assert unstarted(trace) == ["absent"]
 
 
 def test_a_shell_that_androids_loader_starts_is_known_as_one(traced, system, tmp_path):

@@ -73,23 +73,7 @@ def report_missed(
         nodes_text = ", ".join(sorted({node for _, node in programs}))
         what = f"tasks on {nodes_text} could not start {listed(lacked, 3)}, which this computer has"
         complain(f"{what}; install it there; --allow-missing accepts the results as they are")
-    if variables := sorted({name for job in jobs for name in _unsent_variables(opened, results, job)}):
-        options = " ".join([f"--env {name}" for name in variables])
-        what = f"scripts that tasks have run use {listed(variables, 3)}, which only this computer has"
-        complain(f"{what}; add {options}; --allow-missing accepts the results as they are")
-    return list(dict.fromkeys(names + lacked + [f"${name}" for name in variables]))
-
-
-def _counted_tasks(results: Listing, job: bytes) -> set[int]:
-    """Return the tasks of a job whose results count; a retry may have run the others again."""
-    return {own[0].task for own in results if own[0].job == job}
-
-
-def _unsent_variables(opened: Mesh, results: Listing, job: bytes) -> set[str]:
-    """Return the variables that a job has lacked, except the secrets that were named at its submission."""
-    counted = _counted_tasks(results, job)
-    lacked = {name[1:] for task, name in results.unstarted(job) if name.startswith("$") and task in counted}
-    return lacked - opened.shell_settings.withheld if lacked and opened.shell_settings else lacked
+    return list(dict.fromkeys(names + lacked))
 
 
 def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[tuple[str, str]]:
@@ -102,6 +86,6 @@ def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[t
     if not (tries := [one for one in tries if one[1] not in absent]):
         return set()
     tasks = task_rows(opened, short(job))
-    counted = _counted_tasks(results, job)
+    counted = {own[0].task for own in results if own[0].job == job}  # a retry may have run others again
     nodes = {row["task"]: row["node"] for row in tasks}
     return {(name, nodes.get(task) or "a node") for task, name in tries if task in counted}

@@ -1102,11 +1102,10 @@ class JobBuilder:
         return "" if self.following is None else self.following.offered()
 
     def _with_settings(self, options: TaskOptions) -> TaskOptions:
-        if (
-            self.settings is None or options.pin or not self._variables
-        ):  # a call on one node is about that node
+        if self.settings is None or options.pin:  # a call on one node is about that node
             return options
-        return changed(options, environment=self.settings.applied(options.environment))
+        environment = self.settings.applied(options.environment, self.is_named)
+        return options if environment is options.environment else changed(options, environment=environment)
 
     def _add_built(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Iterable
 from typing import Final, final
 
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say, say_once
 from swarm.client.specs.sendable import readable
 from swarm.exec.ipc.environment import NOT_COLLECTED, entered_folder
 from swarm.serialization.source.python_needs import explain_need
@@ -61,7 +61,11 @@ class LeftOut:
         body = Body(rows)
         while body.has_more():
             row = body.take_body()
-            name, why, python = node_name(row.take_bytes()), row.take_text(), row.take_text()
+            node, why, python = row.take_bytes(), row.take_text(), row.take_text()
+            if not node:
+                say_once(readable(why))
+                continue
+            name = node_name(node)
             program, system = (row.take_text(), row.take_text()) if row.has_more() else ("", "")
             if python:  # without an explanation, the user has chosen that Python
                 name, why = f"{name} ({why})", explain_need(python)

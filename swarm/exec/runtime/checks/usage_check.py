@@ -9,12 +9,15 @@ the faults account for it, and it is far above the limit. In doubt, and without 
 from __future__ import annotations
 
 import resource
+import time
 from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.isolation import usage
 from swarm.exec.isolation.limits import MIB, disk_offence, memory_offence
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_TASK
 
@@ -66,7 +69,8 @@ class Reckoning:
         self._memory_bytes = memory_bytes
         self._disk_bytes = disk_bytes
         self._home = home
-        self._files_bytes = usage.folder_bytes(home, unlocks=True) if disk_bytes else 0
+        self._began_at = time.time()
+        self._files_bytes = self._count_files() if disk_bytes else 0
         self._resident_bytes = usage.forget_peak() if memory_bytes else 0
         self._huge_count = usage.huge_page_count() if self._resident_bytes else 0
         self._before = resource.getrusage(resource.RUSAGE_SELF)
@@ -80,7 +84,7 @@ class Reckoning:
         """
         why = ""
         if self._disk_bytes:
-            written = usage.folder_bytes(self._home, unlocks=True) - self._files_bytes
+            written = self._count_files() - self._files_bytes
             if written > self._disk_bytes + _DISK_SLACK:
                 why = disk_offence(self._disk_bytes, written)
         if self._resident_bytes and (had := self._convicting_bytes(program)):
@@ -88,6 +92,12 @@ class Reckoning:
             why = memory_offence(self._memory_bytes, had)
         if why:
             raise AttemptFailed(Failure(ERROR_TASK, "", why))
+
+    def _count_files(self) -> int:
+        """Return the bytes in the scratch folder that were not fetched. No tracer hears of this listing."""
+        size: int = current.untraced(unheard, usage.folder_bytes, self._home, 0.0, True)
+        given: int = current.untraced(unheard, usage.given_bytes, self._home, self._began_at)
+        return size - given
 
     def _convicting_bytes(self, program: resource.struct_rusage | None) -> int:
         """Return the peak of the task's own memory if that convicts it, else 0."""

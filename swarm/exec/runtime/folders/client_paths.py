@@ -18,7 +18,7 @@ from swarm.exec.ipc.submitter import submitter
 from swarm.exec.runtime import listing_order
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.import_probes import sitecustomize
-from swarm.exec.runtime.workspace import windows_defaults
+from swarm.exec.runtime.workspace import unsent_variables, windows_defaults
 from swarm.trees.layout import FOLDERS_VARIABLE
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.identity import is_same
@@ -117,6 +117,7 @@ def order_listings(home: Path, header: Header) -> None:
     with contextlib.suppress(FileExistsError):
         (orders.parent / "sitecustomize.py").symlink_to(sitecustomize.__file__)
         (orders.parent / f"{sitecustomize.LISTING_MODULE}.py").symlink_to(listing_order.__file__)
+        (orders.parent / f"{sitecustomize.VARIABLES_MODULE}.py").symlink_to(unsent_variables.__file__)
     places = [str(orders.parent), os.environ.get("PYTHONPATH")]
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
     listing_order.install(str(orders))

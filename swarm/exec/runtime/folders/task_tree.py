@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, final
 
 from swarm.core.ids import DIGEST_SIZE
+from swarm.exec.ipc.submitter import submitter
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE, POOL_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder, remove_path
 from swarm.exec.runtime import progress_reporting
@@ -28,6 +29,7 @@ from swarm.exec.runtime.folders.tracing_threads import TracingThreads
 from swarm.exec.runtime.folders.watcher_link import WatcherLink
 from swarm.exec.runtime.import_probes import sitecustomize
 from swarm.exec.runtime.watcher.late_version import CallMark
+from swarm.exec.runtime.workspace import unsent_variables
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.trees.changes import Written
@@ -259,6 +261,14 @@ class TaskTree(TaskFolder):
         except OSError as error:
             self._paths.relocate()  # now that the submitter is known
             self._lock(str(error.strerror), is_of_task=False)
+
+    def watch_variables(self) -> None:
+        """Have work stopped that needs a variable of its submitter's which this executor lacks."""
+        names = [name for name in submitter().variable_names if name not in os.environ]
+        if names and submitter().is_judged:
+            os.environ[unsent_variables.NAMES_VARIABLE] = " ".join(names)
+            self.watcher.watch_variables(names, submitter().secret_names)
+            unsent_variables.install(has_variables=True)
 
     def use_client_paths(self) -> None:
         """Let traced tasks find the folders of the workspace where the client has them."""

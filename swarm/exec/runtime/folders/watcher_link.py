@@ -13,6 +13,7 @@ from typing import Any, Final, cast, final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import USED, mark_used
+from swarm.exec.ipc.submitter import submitter
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.attempt import Attempt
@@ -93,7 +94,11 @@ class WatcherLink:
             raise
         except SwarmError as error:
             is_of_node = isinstance(error, FileUnavailable) and error.is_of_node
-            failure = Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), is_of_node=is_of_node)
+            self.attempt.lack = error.lack if isinstance(error, FileUnavailable) else ""
+            text = str(error)
+            if self.attempt.lack and len(submitter().unsent) > 1:
+                text += f"; to send all that the work names, add {' '.join(submitter().unsent)}"
+            failure = Failure(ERROR_TASK, type(error).__name__, sendable(text), is_of_node=is_of_node)
             raise AttemptFailed(failure) from None
 
     def _restart_if_function(self) -> None:
@@ -116,7 +121,10 @@ class WatcherLink:
                     case failure:
                         if isinstance(failure, NeedsPrivileges):
                             self._restart_if_function()
-                        if self.attempt.kind == KIND_PYTHON:  # an actor or a service may never end
+                        goes_home = isinstance(failure, FileUnavailable) and failure.lack and submitter().home
+                        if (
+                            self.attempt.kind == KIND_PYTHON and not goes_home
+                        ):  # an actor or a service may never end
                             os.write(2, os.fsencode(f"swarm: {failure}\n"))
         os._exit(1)
 

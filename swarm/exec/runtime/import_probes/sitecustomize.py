@@ -16,8 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-LISTING_MODULE, TRACED = "_swarm_listing_order", "traced"
-"""Are beside that link, the latter if there is a tracer."""
+LISTING_MODULE = "_swarm_listing_order"
+VARIABLES_MODULE = "_swarm_unsent_variables"
+TRACED = "traced"
+"""Are beside that link, the last if there is a tracer."""
 _BEGIN, _END = "/dev/null/importing", "/dev/null/imported"  # as `swarm.workspace.recorder` knows them
 _OF_INSPECTION = frozenset(["sys._getframe", "object.__getattr__", "builtins.id"])
 _importing: dict[int, Any] = {}
@@ -62,7 +64,9 @@ if __name__ == "sitecustomize":
     _folder, _own = os.path.dirname(__file__), sys.modules.pop(__name__)
     if _has_workspace := os.path.lexists(f"{_folder}/{LISTING_MODULE}.py"):
         __import__(LISTING_MODULE).install_in_child(_folder)
-        del sys.modules[LISTING_MODULE]  # a pool would take it for a module of the program
+        __import__(VARIABLES_MODULE).install()
+        # A pool would take them for modules of the program.
+        del sys.modules[LISTING_MODULE], sys.modules[VARIABLES_MODULE]
     if not _has_workspace or os.path.lexists(f"{_folder}/{TRACED}"):
         install()
     sys.path[:] = [place for place in sys.path if place != _folder]

@@ -26,13 +26,12 @@ from swarm.exec.runtime.programs.orders import ProgramOrder, checked_index, map_
 from swarm.exec.runtime.programs.process import FAILED_STDOUT_SIZE_MAX, PIECE_SIZE, Command, ProgramProcess
 from swarm.exec.runtime.programs.undeclared_files import undeclared_files
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
-from swarm.exec.runtime.workspace.remaining_doubts import lacked_variables, with_unstarted
+from swarm.exec.runtime.workspace.remaining_doubts import with_unstarted
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
-    from swarm.trees.layout import Layout
     from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
 
@@ -114,8 +113,7 @@ def run_program(
             outputs[order.created] = task_files.keep(order.created, command.label, context.writer, stream)
         if step and task_files:
             step.originals = task_files.created.gather(stream)
-        lacked = lacked_variables(process.trace, _top_of(place, folder.layout()), variables or os.environ)
-        return with_unstarted(outputs, process.trace, lacked)
+        return with_unstarted(outputs, process.trace)
 
 
 def _fill_in_place(context: TaskContext, order: ProgramOrder, inputs: list[TaskInput]) -> int:
@@ -130,12 +128,6 @@ def _fill_in_place(context: TaskContext, order: ProgramOrder, inputs: list[TaskI
     }
     filled = tracer.changes.fill_inputs(small) if small else []
     return len({order.inputs.pop(path) for path in filled})
-
-
-def _top_of(place: Path, layout: Layout | None) -> Path:
-    """Return the folder to which the paths of a trace are relative, given the one in which a command runs."""
-    depth = 0 if layout is None else len(Path(layout.project).parts)
-    return place.parents[depth - 1] if depth else place
 
 
 def _prepare(context: TaskContext, order: ProgramOrder, inputs: list[TaskInput], is_step: bool) -> _Prepared:

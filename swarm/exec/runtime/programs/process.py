@@ -24,7 +24,7 @@ from swarm.exec.ipc.node_requests import (
     is_stop_announced,
     take_snapshot_request,
 )
-from swarm.exec.ipc.submitter import may_go_home
+from swarm.exec.ipc.submitter import may_go_home, submitter
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation.killing import children_besides, kill_children, may_have_left_processes, status_text
 from swarm.exec.isolation.usage import can_measure, children_of, is_ending, process_tree
@@ -183,7 +183,11 @@ class ProgramProcess:
             return spawn()
         home = str(self._folder.home)
         search = os.get_exec_path(command.variables)
-        places = self._tracer.begin_command(home, str(command.folder), search, self._siblings, may_go_home())
+        may_stop = may_go_home()
+        if may_stop and not submitter().is_reviewed:  # its output is printed at once, and not held back
+            may_stop = submitter().is_judged and self._context.attempt.number == 1 and bool(current.ticket)
+            self._tracer.stop_early(may_stop)
+        places = self._tracer.begin_command(home, str(command.folder), search, self._siblings, may_stop)
         program = None if command.is_shell else _located(command.argv[0], search, places, home)
         return self._folder.traced(partial(spawn, executable=program))
 

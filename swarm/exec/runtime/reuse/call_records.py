@@ -142,7 +142,7 @@ class CallRecords:
         self._tree.untraced(self._note_imports)
         has_imported = self._has_imported
         self._has_imported = False
-        own = self._take_own_record(attempt)._replace(
+        own = self._take_own_record(attempt, is_import)._replace(
             loads_code=uses.loads_code(), imported=tuple(uses.imported)
         )
         if not is_import:  # Python also reads a source for a later import, a warning or a traceback
@@ -168,7 +168,7 @@ class CallRecords:
         self._was_stored = False
         return record
 
-    def _take_own_record(self, attempt: Attempt) -> TaskRecord:
+    def _take_own_record(self, attempt: Attempt, is_import: bool) -> TaskRecord:
         header = self._tree.header
         search = os.get_exec_path()
         observed = self._calls.take_call(self._path, search)
@@ -176,7 +176,8 @@ class CallRecords:
         trace, self.seen, begun, folders = observed
         if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
             trace = attempt.trace
-        attempt.trace = trace
+        if not is_import:  # the script's values replace what an import has computed
+            attempt.trace = trace
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
         are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files
@@ -184,7 +185,7 @@ class CallRecords:
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
         installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
-        if not own.obstacle and self._tree.untraced(needs_client, self._tree, self.seen.missed, node_files):
+        if not own.obstacle and needs_client(self._tree, self.seen.missed):
             own = own._replace(obstacle="they use a path outside their folder that your computer may have")
         # With added folders, the client's home lies in the task's tree.
         meant = [portable_name(header.layout.top + name) for name in self.seen.missed if name[0] != "/"]

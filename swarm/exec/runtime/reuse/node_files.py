@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import shutil
@@ -57,14 +58,21 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
 
     Each gets two versions: where the work has looked, and where work on this node would look.
 
-    Settings in the home folder are tested in view of the tracer. So the client confirms them as it did for
-    the work, and this task fails if they differ there now.
+    Files and folders are looked at in view of the tracer. So the client confirms them as it did for the
+    work, and this task fails if they differ there now.
     """
-    seen = {name: version_at(name) for name, _ in files if name.startswith(HIDDEN)}
+    seen = {name: version_at(name) for name, search in files if not search}
+    for name in seen:
+        with contextlib.suppress(OSError), os.scandir(Path(name).expanduser()) as entries:
+            next(entries, None)
     if entered.tree:  # where nothing traces, no hook hears of those tests
         entered.tree.named += map(os.path.expanduser, seen)
     # A library's cache has an overlay, which the versions in a record do not show.
-    sent = {name: version for name, version in seen.items() if not is_of_library(name[2:])}
+    sent = {
+        name: version
+        for name, version in seen.items()
+        if name.startswith(HIDDEN) and not is_of_library(name[2:])
+    }
     versions = (
         (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))
         if search

@@ -9,7 +9,7 @@ import os
 import socket
 import stat
 from collections import ChainMap
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Final, final
 
@@ -22,6 +22,7 @@ from swarm.exec.runtime.watcher.confined_calls import ConfinedCalls
 from swarm.exec.runtime.watcher.task_changes import TaskChanges
 from swarm.exec.runtime.watcher.task_view import TaskView
 from swarm.exec.runtime.watcher.transfers import ClientAccess, Transfers
+from swarm.exec.runtime.watcher.variable_uses import VariableUses
 from swarm.exec.runtime.watcher.verdicts import Verdicts
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
 from swarm.exec.runtime.workspace.outside_files import OutsideFiles
@@ -35,7 +36,7 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Entry, Header
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import LIST, LOOK, OPEN, Request
+from swarm.workspace.opens import LIST, LOOK, OPEN, RUN, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.source import MISSED
 from swarm.workspace.steps.listings import Listings
@@ -90,6 +91,8 @@ class Watcher(TraceServer):
         self._of_command: TaskObserver | None = None
         self._skipped = (*installation(), *own)
         self._call: CallObserver | None = None
+        self._stops_early = False
+        self._variables: VariableUses | None = None
         self._observer = TaskObserver(self._tree.root, self._skipped)
 
     def load(
@@ -124,6 +127,7 @@ class Watcher(TraceServer):
 
     def end_command(self) -> tuple[Trace, Observations]:
         self._of_command = self._observer
+        self._stops_early = False
         return super().end_command()
 
     def explanations(self) -> tuple[tuple[str, ...], dict[str, tuple[str, ...]]]:
@@ -160,6 +164,18 @@ class Watcher(TraceServer):
             return None
         trace = last.paths.with_paths(trace._replace(effect=last.effect()))
         return trace, last.paths.observations(self._tree.entries), *last.paths.begun()
+
+    def watch_variables(self, names: Collection[str], secrets: Collection[str]) -> None:
+        """Stop work that needs one of some variables; see `VariableUses`."""
+        self._variables = VariableUses(self._tree.root, names, secrets)
+
+    def stop_early(self, is_wanted: bool) -> None:
+        """Stop the next program at its first lack, before it prints what a run at home would not."""
+        self._stops_early = is_wanted
+
+    def absent_programs(self, names: list[str]) -> list[str]:
+        """Do `OutsideFiles.absent_programs`. Work that is aimed at nodes has only theirs."""
+        return names if self._outside is None else self._outside.absent_programs(names)
 
     def observations_of(self, paths: TaskObserver, listings: Listings) -> Observations:
         """Return those of a call that an untraced executor has recorded by itself."""
@@ -246,7 +262,10 @@ class Watcher(TraceServer):
         return self.view.on_node(search_path)
 
     def _answer(self, request: Request | None) -> int | None:
-        return self.view.answer(request)
+        result = self.view.answer(request)
+        if self._variables is not None and request is not None:
+            self._variables.check(request, self._tracer.recorder.is_of_executor(request.pid))
+        return result
 
     def _judge(self, request: Request | None) -> int | None:
         if self.confined.confinement is not None:
@@ -265,10 +284,28 @@ class Watcher(TraceServer):
         return result
 
     def _note(self, request: Request | None) -> bool:
-        is_harmless = super()._note(request)
+        try:
+            is_harmless = super()._note(request)
+            if self._stops_early and request is not None:
+                self._stop_if_doubtful(request)
+        except FileUnavailable as error:
+            if self._stops_early:
+                error.lack = f"the work runs on this computer, since {error}"
+            raise
         if self._call is not None:
             self._call.note(request, is_harmless)
         return is_harmless
+
+    def _stop_if_doubtful(self, request: Request) -> None:
+        outside, recorder = self._outside, self._tracer.recorder
+        if outside is None or not outside.may_go_home or recorder.is_of_executor(request.pid):
+            return
+        if request.action in (LOOK, RUN) and not recorder.is_probing(request.pid):
+            if (name := recorder.absent_program(request)) and not outside.absent_programs([name]):
+                raise FileUnavailable(f"it needs the program {name!r}; install that on the other nodes")
+        for finding, verdict in outside.confirm().items() if outside.around.has_news else ():
+            if verdict == DIFFERENT:
+                raise outside.error_for(finding)
 
     def _has_news(self) -> bool:
         """Return whether :meth:`check` has something to look at."""

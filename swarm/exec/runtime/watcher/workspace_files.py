@@ -14,6 +14,7 @@ from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.isolation.usage import note_given
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.transfers import Transfers
 from swarm.wire.codec import pack, unpack_body_untrusted
@@ -29,6 +30,7 @@ from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Entry, Header, Manifest, manifest_untrusted
 from swarm.workspace.packs import LOG, manifest_in
+from swarm.workspace.paths import scratch_of
 from swarm.workspace.source import VERSION
 from swarm.workspace.tree import Tree
 
@@ -56,6 +58,7 @@ class WorkspaceFiles:
 
     def __init__(self, root: Path, events: FolderEvents, store: Path, transfers: Transfers) -> None:
         self.tree: Final = Tree(root, events)
+        self.tree.on_fill = partial(note_given, scratch_of(root))
         self.manifest = Manifest(Header(), {}, {})
         self.gate = Gate(self.tree, Header())
         self.job = ""

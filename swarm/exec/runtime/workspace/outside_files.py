@@ -1,8 +1,8 @@
 """Has the client confirm what commands, scripts, steps and functions use outside their folder.
 
-A node's file may stand in for the client's only if the client has an equal one, or none. What differs makes a
-command doubtful, and is noted for the job's last lines. So is what the client could not be asked about. The
-calls of a pool are confined instead, and their findings return with their results.
+A node's file may stand in for the client's only if the client has an equal one, or outside ``~`` none. What
+differs makes a command doubtful, and is noted for the job's last lines. So is what the client could not be
+asked about. The calls of a pool are confined instead, and their findings return with their results.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final, final
 
 from swarm.exec.ipc.missed_files import DOUBT, UNASKED, pattern_for
 from swarm.workspace.errors import FileUnavailable
-from swarm.workspace.findings import CONFIRMED, DIFFERENT, FONTS_CURE, SAME_SIZE, TOLERATED, Finding
+from swarm.workspace.findings import ABSENT, CONFIRMED, DIFFERENT, FONTS_CURE, SAME_SIZE, TOLERATED, Finding
 from swarm.workspace.folders.identity import is_on_network
 from swarm.workspace.folders.view import python_folders
 from swarm.workspace.surroundings import Surroundings, with_digest
@@ -76,6 +76,11 @@ class OutsideFiles:
         self.patterns += [pattern_for(finding, DOUBT) for finding in differing]
         self.patterns += [pattern_for(finding, UNASKED) for finding in hashed if finding not in verdicts]
         return differing
+
+    def absent_programs(self, names: list[str]) -> list[str]:
+        """Return those of some programs that the client is known to lack too, or does without."""
+        verdicts = self._ask([Finding("program", name, ABSENT) for name in names])
+        return [finding.name for finding, verdict in verdicts.items() if verdict != DIFFERENT]
 
     def error_for(self, finding: Finding) -> FileUnavailable:
         """Return why a task fails that needs the client's disk for a finding."""

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from swarm.core.errors import SwarmError
+from swarm.exec.ipc.variables import SESSION_MARK
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
@@ -26,7 +27,7 @@ from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver
-from swarm.workspace.opens import RUN, UNKNOWN, VIEW_ACTIONS, Request
+from swarm.workspace.opens import NETWORK, RUN, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.paths import OPTIONAL
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import MethodCall, receive, send
@@ -56,6 +57,7 @@ class TraceServer:
         self._spared = [os.getpid()]
         self._scratch: Path | None = None  # of the executor, once it has run a command
         self._temporary: set[str] = set()
+        self._sessions: set[int] = set()  # the threads that connect a script to its mesh
         self._is_call = False  # whether the executor itself does the recorded work
         self._effect = ""
 
@@ -96,6 +98,7 @@ class TraceServer:
             folder = f"{self._scratch}{folder[len(home) :]}"
         self._effect, self._spared = "", [os.getpid(), *siblings]
         self._temporary.clear()
+        self._sessions.clear()
         self._observer = self._observer_for(folder)
         self._observer.records_all = True
         search_path, self._is_call = self._on_node(search_path), not is_command
@@ -179,6 +182,10 @@ class TraceServer:
         is_of_executor = request is not None and self._tracer.recorder.is_of_executor(request.pid)
         is_own = is_of_executor and not self._is_call
         if is_own and self._observer is not None and self._observer.records_all:  # it only starts a command
+            return False
+        if request is not None and request.given == SESSION_MARK:
+            self._sessions.add(request.pid)
+        if request is not None and request.action == NETWORK and request.pid in self._sessions:
             return False
         is_harmless = False
         if self._outside is not None and request is not None:
