@@ -55,7 +55,9 @@ class Settings:
         cure: how the user sends a secret, with ``{0}`` for its name.
     """
 
-    def __init__(self, is_mesh_utc: Callable[[], bool], local_nodes: Callable[[], list[bytes]]) -> None:
+    def __init__(
+        self, is_mesh_utc: Callable[[], bool], local_nodes: Callable[[], list[bytes]] = list
+    ) -> None:
         self._local_nodes = local_nodes
         self._variables: dict[str, str] = {}
         self.cure = 'connect with environment={{"env_vars": {{"{0}": os.environ["{0}"]}}}}'
