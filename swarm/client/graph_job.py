@@ -8,7 +8,8 @@ from collections.abc import Awaitable, Callable, Hashable, Mapping
 from numbers import Real
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
 
-from swarm.client.console.stderr import say_once
+from swarm.client.console.notebook import cells, is_notebook
+from swarm.client.console.stderr import say, say_once
 from swarm.client.errors import Refused
 from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job
 from swarm.client.jobs.futures import Future
@@ -74,6 +75,8 @@ class GraphJob:
         self.mesh = mesh
         self._is_told = False
         job.unretrieved.keep_only(lambda _task: False)  # to be another task's input is not to be read
+        if is_notebook() and not job.builder.is_detached:  # as Ctrl-C ends the graphs of a program
+            cells().on_interrupt.append(self._cancel_for_cell)
 
     @property
     def futures(self) -> dict[Hashable, Future[Any]]:
@@ -180,6 +183,12 @@ class GraphJob:
             with contextlib.suppress(TimeoutError):  # a cancel that overtakes its job is refused
                 self.mesh.run_trio(lambda: self.mesh.engine.wait_accepted(self.job), CANCEL_TIMEOUT_S)
             self.mesh.call("cancel", {"job": self.job.job})
+
+    def _cancel_for_cell(self) -> None:
+        if not self.job.is_finished():
+            with contextlib.suppress(SwarmError):  # it has just ended, or its mesh is closed
+                self.cancel()
+                say(f"swarm: job {self.id} is cancelled; run it with reuse=True to keep its finished tasks\n")
 
     async def _abandon(self) -> None:
         if not self.job.is_finished():

@@ -35,6 +35,7 @@ from swarm.client.connection.script_restart import is_submitted
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
+from swarm.client.console.notebook import is_notebook
 from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
@@ -445,7 +446,9 @@ class Mesh:
                     "id= returns the earlier job as a whole; leave out id, or reuse, rerun and dry_run"
                 )
             return None
-        if not (is_asked or self._jobs.script):
+        if not (
+            is_asked or self._jobs.script or (self.has_folder and is_notebook())
+        ):  # else it leaves records
             self.allow_groups(job)
             return None
         from swarm.client.reuse.graph_reuse import GraphReuse  # most programs need none of it
@@ -1049,8 +1052,8 @@ def connect(
         name: of this session among the jobs, for people; by default that of the program, or of the task.
         environment: what its tasks need besides the nodes' Python: a mapping with `requirements`,
             `py_modules`, `working_dir`, `env_vars`; see `swarm.client.specs.environments`.
-        output: show on standard error what tasks print, each line behind its task's name. By default only
-            scripts that `swarm submit` runs do, and programs started with ``SWARM_OUTPUT=1``.
+        output: show on standard error what tasks print, each line behind its task's name. By default
+            notebooks do, scripts that `swarm submit` runs, and programs started with ``SWARM_OUTPUT=1``.
         workspace: by default, each task sees the current folder as it is when the task is submitted, and what
             it wrote is there when its result arrives. A list also names hidden, ignored or private paths to
             send. False gives tasks an empty folder with their declared inputs. ``"inherit"`` is for adapters:

@@ -17,6 +17,8 @@ import types
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, Self, cast, final
 
+from swarm.client.console.notebook import is_notebook
+
 if TYPE_CHECKING:
     from rich.live import Live
 
@@ -67,13 +69,6 @@ class Awaited(Protocol):
 
     def failure(self) -> Exception | None:
         """Return the error of its task, if any."""
-
-
-def is_notebook() -> bool:
-    """Return whether this is the thread that runs the cells of a Jupyter kernel."""
-    if "ipykernel" not in sys.modules or threading.current_thread() is not threading.main_thread():
-        return False
-    return hasattr(getattr(sys.modules.get("IPython"), "get_ipython", tuple)(), "kernel")
 
 
 def is_hidden() -> bool:

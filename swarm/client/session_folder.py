@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, final
 
 from swarm.client.processes.mailbox import process_box
 from swarm.client.project.options import ProjectOptions, project_options, project_paths
-from swarm.exec.ipc.environment import INHERITED_VARIABLE
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, PACKAGES_VARIABLE
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NO_WORKSPACE_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.folders.entered import entered
 
@@ -210,7 +210,7 @@ def _getcwd() -> Callable[..., bytes | None]:
 
 
 def _has_project(own: OwnFolder | None) -> bool:
-    """Return whether the current folder exists, and is the user's or a node's copy of their workspace."""
+    """Return whether the current folder exists, and is the user's, a lasting one or a copy of a workspace."""
     from swarm.workspace.project import is_in_tree
 
     if (entered.tree and entered.tree.header.is_whole) or (own is None and INHERITED_VARIABLE in os.environ):
@@ -219,4 +219,4 @@ def _has_project(own: OwnFolder | None) -> bool:
         folder = Path.cwd()
     except OSError:
         return False
-    return NODE_VARIABLE not in os.environ or is_in_tree(folder)
+    return NODE_VARIABLE not in os.environ or PACKAGES_VARIABLE in os.environ or is_in_tree(folder)

@@ -1,6 +1,7 @@
 """What schedules and services share: each is a detached process that runs a command as its child.
 
-The command is no job of its own, because a process cannot sign what it submits. On nodes these modules
+The command is no job of its own, because a process cannot sign what it submits; for a script that uses the
+mesh, it is a client that submits one (`swarm.cli.fleet.scheduled_runs`). On nodes these modules
 must not import the client, which would double the memory of each process.
 """
 
@@ -18,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.client.processes.errors import NameTaken
 from swarm.core.errors import ConfigError
+from swarm.exec.ipc.environment import PACKAGES_VARIABLE, entered_folder
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.progress_reporting import note, progress, tell_grace
 from swarm.exec.runtime.standalone import ask_to_hibernate, woken
@@ -32,6 +34,7 @@ from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.walk import listed
 from swarm.wire.processes import LIVING
 from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.paths import LASTING_VARIABLE
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -90,7 +93,7 @@ class Command(NamedTuple):
 
                 def run(enter: Callable[[], None] | None) -> Ending:
                     child = subprocess.Popen(
-                        self.argv,
+                        self.words(),
                         cwd=folder,
                         env=variables,
                         stdin=subprocess.DEVNULL,
@@ -113,6 +116,10 @@ class Command(NamedTuple):
             text = f"could not start {name!r}: {why.replace(str(error), error.strerror or why)}"
             return Ending(text, 1 if error.errno in _PASSING else None)
 
+    def words(self) -> list[str]:
+        """Return what to start on this node, where `swarm` is the one that runs this process."""
+        return [sys.executable, "-P", "-m", *self.argv] if self.argv[0] == "swarm" else self.argv
+
     def prepare(self) -> str:
         """Put the files that were sent into its folder, and return that; raises OSError."""
         folder = os.fspath(self.folder)
@@ -127,6 +134,7 @@ class Command(NamedTuple):
         """Return its variables on this node. With them, `swarm` in the command reaches this mesh."""
         path = os.pathsep.join([*os.get_exec_path(), str(Path(sys.executable).parent)])
         own = {"PWD": os.fspath(self.folder), "PATH": path, "SWARM_HOME": str(node_home().root)}
+        own |= {PACKAGES_VARIABLE: entered_folder(), LASTING_VARIABLE: os.fspath(self.folder)}
         return {**os.environ, "PYTHONUNBUFFERED": "1", **own, **self.variables}
 
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.core.errors import ConfigError
+from swarm.exec.ipc.environment import DUE_VARIABLE
 from swarm.exec.isolation.usage import folder_bytes
 from swarm.exec.runtime.checkpointing import save_state
 from swarm.exec.runtime.current import current
@@ -261,7 +262,7 @@ class _Keeper:
         if not this_task().restored:
             self.save(DURABLE)
         try:
-            folder, program = command.prepare(), command.argv[0]
+            folder, program = command.prepare(), command.words()[0]
             wanted = Path(folder, program) if "/" in program else program
             if not shutil.which(wanted, path=command.environment()["PATH"]):
                 report(UNSTARTABLE, f"has no program {program!r}")
@@ -295,7 +296,7 @@ class _Keeper:
             self.save(DURABLE if is_start_synced else PINNED)
             show(f"running for {when}{self._moved()}")
             say(f"the run of {when} starts on {this_task().node}")
-            ending = command.run({"SWARM_CRON_TIME": when}, timeout_s).text
+            ending = command.run({DUE_VARIABLE: when}, timeout_s).text
         else:
             ending = f"was given up after {self.starts} interruptions"
         self.handled, self.interrupted, self.starts = max(due, time.time()), None, 0

@@ -36,13 +36,15 @@ class Staged:
     Args:
         root: the existing folder to which their names are relative.
         apart: folders outside it. If one is on the same mount, the hidden folder is there.
+        mtime: the `time.time` of files that bring none; by default the present.
 
     Attributes:
         originals: the versions that the task had, by name; also of what it deleted.
         doubts, unrelocated: as for `pack_originals`.
     """
 
-    def __init__(self, root: Path, apart: Iterable[Path] = ()) -> None:
+    def __init__(self, root: Path, apart: Iterable[Path] = (), mtime: float = 0) -> None:
+        self._mtime = mtime
         self._apart = list(apart)
         self.originals: dict[str, Original] = {}
         self.doubts: dict[str, str] = {}
@@ -82,7 +84,7 @@ class Staged:
                 path.symlink_to(goal)
                 self._links[name] = goal
             else:
-                _write(path, mode, pieces, mtime)
+                _write(path, mode, pieces, mtime or self._mtime)
             self._entries[name] = Entry(name, path, path.lstat())
         except OSError as error:
             raise naming(error, self._root / name) from None

@@ -17,6 +17,8 @@ from typing import Final, final
 
 from swarm.trees.layout import FOLDERS_VARIABLE
 
+LASTING_VARIABLE: Final = "SWARM_LASTING_FOLDER"
+"""Tells the command of a schedule or service its folder, where unsent files look like placeholders."""
 TREE_PREFIX: Final = "workspace-"
 """Begins the name of the folder that holds a tree, which itself has the name of the client's folder."""
 UNOBSERVED: Final = "/././."
@@ -77,10 +79,10 @@ def scratch_of(root: Path | str) -> Path:
     return Path(root).parent.parent
 
 
-def is_filled(path: Path) -> bool:
+def is_filled(path: Path, is_on_node: bool = False) -> bool:
     """Return whether there is a file that can be read without fetching it: placeholders have no blocks."""
     with contextlib.suppress(OSError, ValueError):
-        is_on_node = TREE_PREFIX in str(path) or FOLDERS_VARIABLE in os.environ
+        is_on_node = is_on_node or TREE_PREFIX in str(path) or FOLDERS_VARIABLE in os.environ
         return path.is_file() and (not is_on_node or _has_content(path.stat()))
     return False
 

@@ -51,7 +51,7 @@ from swarm.workspace.manifest import (
     smallest_first,
 )
 from swarm.workspace.packs import chunks_in
-from swarm.workspace.paths import TREE_PREFIX, is_filled, is_withheld
+from swarm.workspace.paths import LASTING_VARIABLE, TREE_PREFIX, is_filled, is_withheld
 from swarm.workspace.source import ContentSource
 
 AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -118,6 +118,9 @@ class Workspace:
         )
         self.serial: Final = os.urandom(8)
         self._flag = flag
+        self._is_lasting = self.root.is_relative_to(
+            os.path.realpath(os.environ.get(LASTING_VARIABLE) or os.devnull)
+        )
         self._why_partial = "is no project folder" if not whole and is_home(self.root) else ""
         self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
         self._relocates = relocate and not self.is_partial
@@ -746,6 +749,7 @@ class Workspace:
 
     def _amend(self, entries: dict[str, Entry], fresh: Iterable[str], added: Iterable[str]) -> bool:
         """Apply what was added or returned; return False if an added file is gone but still listed."""
+        self.returned.update(self._lasting_files(entries, fresh) if self._is_lasting else ())
         for name in self.returned.intersection(fresh) if self.returned else ():
             if name in entries and entries[name].is_file:
                 entries[name] = entries[name]._replace(state=ON_DEMAND)
@@ -773,6 +777,11 @@ class Workspace:
                 raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
             entries[name] = link
         return is_exact
+
+    def _lasting_files(self, entries: dict[str, Entry], names: Iterable[str]) -> list[str]:
+        """Return the withheld names that a lasting folder really has: they were sent, or written there."""
+        kept = [name for name in names if name in entries and entries[name].state in WITHHELD]
+        return [name for name in kept if is_filled(self.root / name, is_on_node=True)]
 
     def _built(self, entries: dict[str, Entry], names: Iterable[str], since: float) -> dict[str, Entry]:
         """Return the new files among some names, ready to be sent, that only git's rules keep here."""

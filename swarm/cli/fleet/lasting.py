@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swarm.cli.fleet.scheduled_runs import submit_run_command, submitting_words
+from swarm.cli.jobs.detached.schedule_jobs import SUBMITS, forget_runs
 from swarm.cli.shared import (
     C,
     Duration,
@@ -30,6 +32,7 @@ from swarm.cli.shared import (
 from swarm.cli.submit.options import follow_settings, variables_in
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
+from swarm.trees.walk import absolute
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -94,9 +97,14 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     if len(words) == 1 and " " in program and not shutil.which(program):
         raise click.UsageError(f"no shell splits the command, so write: -- sh -c {shlex.quote(program)}")
     _check_operators(words)
-    project = project_options(given["shared"], given["env"]).passing_defaults()
+    project = project_options(given["shared"], given["env"])
     given["shared"] = [*given["shared"], *map(Path, project.with_words())]
     variables = {**project.variables, **variables_in(given["env"])}
+    # The command may be a client, whose own tasks then get the same.
+    reuse = project.reuse if given.get("reuse") is None else given["reuse"]
+    shared = [os.path.relpath(path) for path in given["shared"] if absolute(path).is_relative_to(Path.cwd())]
+    env = [f"{name}={value}" for name, value in variables.items()]
+    variables |= project.as_variable({"with": shared, "env": env, "reuse": reuse})
     tags = list(given["tag"]) or project.task_defaults.get("tags")
     options = {"tags": tags, "cpus": given["cpus"], "memory": given["memory"]}
     command = Command(list(words), variables, LastingFolder())
@@ -120,8 +128,12 @@ def _check_operators(words: tuple[str, ...]) -> None:
 
 def _add_files(
     opened: Mesh, namespace: str, name: str, command: Command, options: dict[str, Any], given: dict[str, Any]
-) -> None:
-    """Add the files of a command to its options, unless they would replace those of another that runs."""
+) -> list[bytes]:
+    """Add the files of a command to its options, and return its Python sources.
+
+    Raises:
+        UsageError: they would replace those of another command that runs.
+    """
     from swarm.client.specs.sendable import readable
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import living
@@ -155,6 +167,17 @@ def _add_files(
         options.update(environment=selection.environment({"env_vars": variables}), meta=meta)
     for line in workspace.report():
         complain(line)
+    return list(workspace.python_sources().values())
+
+
+def _as_submission(
+    name: str, command: Command, words: list[str], options: dict[str, Any], given: dict[str, Any]
+) -> Command:
+    """Return the command that submits a script. Its limits move from the options to that job."""
+    limits = [f"--{key}={options.pop(key)}" for key in ("cpus", "memory") if key in options]
+    limits += [f"--tag={tag}" for tag in given["tag"]]
+    options["meta"] |= {"command": shlex.join(command.argv), SUBMITS: True}
+    return command._replace(argv=["swarm", "cron", "submit", "--", name, *limits, *words])
 
 
 def _start(
@@ -247,6 +270,9 @@ def cron_command() -> None:
     """Run commands on a schedule, on any node that is up."""
 
 
+cron_command.add_command(submit_run_command)
+
+
 @cron_command.command("add")
 @click.argument("name")
 @click.argument("expression")
@@ -260,6 +286,7 @@ def cron_command() -> None:
     help="How late a run may still start, if no node was available at its time.",
 )
 @click.option("--timeout", type=Duration(YEAR_S), default=0.0, help="Time limit per run, e.g. 90s or 1h30m.")
+@click.option("--reuse/--no-reuse", default=None, help="Reuse the unchanged tasks of earlier runs' graphs.")
 @command_options
 def add_command(
     name: str, expression: str, each: bool, time_zone: str, late: float, timeout: float, **given: Any
@@ -268,6 +295,9 @@ def add_command(
 
     Runs do not overlap, and start in your lasting folder on the node. The schedule moves to another node if
     its own is lost.
+
+    If COMMAND is `python SCRIPT` or `python -m MODULE` and uses swarm, each run is a job, and
+    `swarm results NAME` saves their files in this folder.
     """
     from swarm.fleet.commands import KEPT, STARTED, UNSTARTABLE
     from swarm.fleet.schedules import NAMESPACE, add, schedule_of
@@ -276,7 +306,14 @@ def add_command(
     schedule = schedule_of(expression, time_zone, late)
     command, options = _read_command(name, given)
     with connect(given["home"], given["mesh"], "swarm cron") as opened:
-        _add_files(opened, NAMESPACE, name, command, options, given)
+        sources = _add_files(opened, NAMESPACE, name, command, options, given)
+        if not each and (words := submitting_words(opened, command.argv, sources)):
+            command = _as_submission(name, command, words, options, given)
+        is_new = not (
+            given.get("is_refresh") or any([row["name"] == name for row in runners(opened, NAMESPACE)])
+        )
+        if is_new and SUBMITS in options.get("meta", {}):
+            forget_runs(opened, name)
         now = time.time()
         start = functools.partial(
             add, opened, name, schedule, time_zone, command, timeout or None, options, each

@@ -27,6 +27,7 @@ class ResultTree:
         root: the directory that stands for the folders of all tasks.
         submitted_at: when the job was, as `time.time`.
         before_change: as for `ResultWriter`.
+        mtime: as for `Staged`.
 
     Attributes:
         unrelocated: the files that work only on a node.
@@ -37,6 +38,7 @@ class ResultTree:
         root: Path,
         submitted_at: float,
         before_change: Callable[[Path], object] = lambda _path: None,
+        mtime: float = 0,
     ) -> None:
         from swarm.client.management.kept_originals import KeptOriginals
         from swarm.home.directory import Home
@@ -44,6 +46,7 @@ class ResultTree:
 
         self.unrelocated: Final[set[str]] = set()
         self._root = root
+        self._mtime = mtime
         self._originals = KeptOriginals(root, complain)
         log = Home().saved
         self._writer_for = functools.cache(
@@ -65,7 +68,7 @@ class ResultTree:
                 return "."
             return name
 
-        with writing_into(self._root, "--save"), Staged(self._root) as staged:
+        with writing_into(self._root, "--save"), Staged(self._root, mtime=self._mtime) as staged:
             stage_result(result, output_path(result), staged, rename=unless_outside)
             is_users = self._is_users((".", *result.origins))
             self._writer_for(self._root).commit(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import tempfile
 from dataclasses import replace
@@ -23,6 +24,7 @@ from swarm.cli.submit.input_files import (
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination, with_project
 from swarm.cli.windows_words import local_path, with_slashes
+from swarm.exec.ipc.environment import DUE_VARIABLE
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
 from swarm.trees.walk import absolute
@@ -222,6 +224,8 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
     variables = {name: "1" for name, is_on in switches.items() if is_on}
     if args.spread and (encoding := windows_encoding()):
         variables[ENCODING_VARIABLE] = encoding
+    if DUE_VARIABLE in os.environ:  # not for its tasks, whose reuse would overlook it
+        variables[DUE_VARIABLE] = os.environ[DUE_VARIABLE]
     if variables:
         payload["env"] = variables
     piped = _script_input(words, payload, args)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
+from swarm.cli.jobs.detached.schedule_jobs import time_of_run
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
@@ -210,6 +211,7 @@ def _delivery(work: Work, args: JobArguments, job: ClientJob, kept: Kept) -> Del
         default=default_folder(job.job),
         task_names=_ByTask(tasks, job.task_name),
         origins=_origins(work, args),
+        mtime=time_of_run(args.name),
     )
     if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
         delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)

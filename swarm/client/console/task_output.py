@@ -11,6 +11,8 @@ import os
 from collections.abc import Callable
 from typing import Final
 
+from swarm.client.console.notebook import is_notebook
+
 OUTPUT_VARIABLE: Final = "SWARM_OUTPUT"
 LINE_SIZE_MAX: Final = 65_536
 """A longer line is shown in pieces."""
@@ -19,14 +21,15 @@ LINE_SIZE_MAX: Final = 65_536
 def is_shown(output: bool | None) -> bool:
     """Return whether output is shown: as a program says, by default as the environment does.
 
-    A task shows that of its own tasks, which so becomes part of its job's log.
+    A task shows that of its own tasks, which so becomes part of its job's log. So does a notebook.
     """
     from swarm.client.processes.mailbox import process_box  # commands import this module too
     from swarm.exec.runtime.this_task import is_in_task
 
     if output is not None:
         return output
-    return os.environ.get(OUTPUT_VARIABLE, "1" if is_in_task() and not process_box else "") == "1"
+    is_default = is_notebook() or (is_in_task() and not process_box)
+    return os.environ.get(OUTPUT_VARIABLE, "1" if is_default else "") == "1"
 
 
 class LineCutter:

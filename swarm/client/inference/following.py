@@ -20,6 +20,7 @@ from swarm.core.ids import Address
 from swarm.exec.ipc.environment import (
     INHERITED_VARIABLE,
     NEEDS_VARIABLE,
+    PACKAGES_VARIABLE,
     PLATFORMS_VARIABLE,
     Description,
     attached,
@@ -82,7 +83,9 @@ class Following:
         self._access = access
         # A node downloads only in a task of its own, which obeys the owner's policy.
         self._is_on_node = NODE_VARIABLE in os.environ
-        self._entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
+        self._entered = (
+            entered_folder() or os.environ.get(INHERITED_VARIABLE) or os.environ.get(PACKAGES_VARIABLE, "")
+        )
         self.infers = _is_wanted(os.environ) and not self._is_on_node
         self.modules: list[bytes] = []
         self._known: dict[bytes, set[str]] = {}

@@ -23,12 +23,13 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from queue import Empty, SimpleQueue
 from typing import Any, Final, NoReturn, TypeVar, cast
 
+from swarm.client.console.notebook import is_notebook
 from swarm.client.console.stderr import say
 from swarm.client.jobs.events import ItemFeed, OnItem
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.standard_state import StandardState
 from swarm.client.jobs.task_errors import fresh
-from swarm.client.progress import Progress, is_notebook
+from swarm.client.progress import Progress
 from swarm.core.errors import (
     LocalProtocolError,
     SwarmError,

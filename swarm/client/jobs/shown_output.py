@@ -6,6 +6,7 @@ import atexit
 import weakref
 from typing import Final
 
+from swarm.client.console.notebook import cells, is_notebook
 from swarm.client.console.stderr import relay
 from swarm.client.console.task_output import LineCutter
 from swarm.client.jobs.job import ClientJob
@@ -23,12 +24,13 @@ def show_output(job: ClientJob) -> None:
     """Show what the tasks of a job print from now on."""
 
     def on_line(task: int, _stream: int, line: bytes) -> None:
-        relay(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
+        show(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
 
     def on_change(changed: ClientJob) -> None:
         if changed.is_finished():
             cutter.finish()
 
+    show = cells().relay if is_notebook() else relay
     cutter = LineCutter(on_line)
     _cutters.add(cutter)
     job.on_output.append(cutter.take)

@@ -11,8 +11,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from swarm.client.console.notebook import is_notebook
 from swarm.client.console.stderr import relay, say
-from swarm.client.progress import APPEAR_S, REFRESH_S, is_notebook, is_wanted
+from swarm.client.progress import APPEAR_S, REFRESH_S, is_wanted
 from swarm.formats.terminal import printable
 
 REPEAT_S: Final = 10.0

@@ -27,9 +27,10 @@ from swarm.formats.secrets import looks_secret
 from swarm.formats.text import decode_text, read_bytes
 from swarm.trees.privacy import is_home
 from swarm.trees.walk import absolute, walk
+from swarm.workspace.paths import LASTING_VARIABLE
 
-DEFAULTS_VARIABLE: Final = "SWARM_TASK_DEFAULTS"
-"""Passes the defaults of tasks to scripts and tasks on nodes, which do not read the file."""
+TABLE_VARIABLE: Final = "SWARM_PROJECT"
+"""On nodes, it stands for the file: it has the part of the table that the submitter has passed on."""
 TASK_KEYS: Final = {
     "cpus": "cpus",
     "memory": "memory",
@@ -69,7 +70,14 @@ class ProjectOptions(NamedTuple):
         """Return them with the variable by which the work's own tasks get the defaults."""
         if not self.task_defaults:
             return self
-        return self._replace(variables={**self.variables, DEFAULTS_VARIABLE: json.dumps(self.task_defaults)})
+        return self._replace(variables={**self.variables, **self.as_variable()})
+
+    def as_variable(self, more: Mapping[str, object] | None = None) -> dict[str, str]:
+        """Return the variable that gives a client on a node the defaults of tasks, and `more` of a table."""
+        table = {
+            key: self.task_defaults[word] for key, word in TASK_KEYS.items() if word in self.task_defaults
+        }
+        return {TABLE_VARIABLE: json.dumps({**table, **(more or {})})}
 
 
 def project_options(paths: Iterable[Path | str] = (), env: Iterable[str] = ()) -> ProjectOptions:
@@ -83,7 +91,8 @@ def project_options(paths: Iterable[Path | str] = (), env: Iterable[str] = ()) -
     """
     table = _project()[1]
     variables = _variables(table.get("env", []), {word.partition("=")[0] for word in env})
-    return ProjectOptions(project_paths(paths), variables, table.get("reuse", False), _task_defaults(table))
+    defaults = {TASK_KEYS[key]: value for key, value in table.items() if key in TASK_KEYS}
+    return ProjectOptions(project_paths(paths), variables, table.get("reuse", False), defaults)
 
 
 def project_paths(given: Iterable[Path | str]) -> tuple[Path, ...]:
@@ -96,19 +105,14 @@ def project_paths(given: Iterable[Path | str]) -> tuple[Path, ...]:
     return tuple([path for path in wanted if _stays_inside(path, root)])
 
 
-def _task_defaults(table: dict[str, Any]) -> dict[str, Any]:
-    if NODE_VARIABLE in os.environ:
-        return dict(json.loads(os.environ.get(DEFAULTS_VARIABLE, "{}")))
-    return {TASK_KEYS[key]: value for key, value in table.items() if key in TASK_KEYS}
-
-
 def _project() -> tuple[Path, dict[str, Any]]:
-    """Return the project's folder and its table. A node has none, since the submitter has applied it."""
+    """Return the project's folder and its table."""
+    if NODE_VARIABLE in os.environ:
+        return Path(os.environ.get(LASTING_VARIABLE, "")), json.loads(os.environ.get(TABLE_VARIABLE, "{}"))
     with contextlib.suppress(OSError):  # the current folder was deleted, or one above it is closed
-        if NODE_VARIABLE not in os.environ:
-            root = project_folders(Path.cwd())[-1]
-            if (file := root / "pyproject.toml").is_file() and not is_home(root):
-                return root, _table_in(read_bytes(file), str(file))
+        root = project_folders(Path.cwd())[-1]
+        if (file := root / "pyproject.toml").is_file() and not is_home(root):
+            return root, _table_in(read_bytes(file), str(file))
     return Path(), {}
 
 

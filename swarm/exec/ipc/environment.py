@@ -9,6 +9,10 @@ from swarm.wire.orders import attachment_of, with_attachment, without_attachment
 
 INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
 """Tells a script the folder with the environment that it runs in: what it submits runs in the same."""
+PACKAGES_VARIABLE: Final = "SWARM_PACKAGES_OF"
+"""Tells the command of a schedule or service that folder. Its tasks get those packages, and its own files."""
+DUE_VARIABLE: Final = "SWARM_CRON_TIME"
+"""Tells the command of a schedule for which time it runs."""
 
 COLLECT_WHEELS: Final = b"cswarm.exec.environments\ncollect_wheels\n."
 """A pickle of `collect_wheels` under the name that all releases know; Windows cannot import its module."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
+from swarm.cli.jobs.detached.schedule_jobs import SUBMITS, save_runs
 from swarm.cli.jobs.service_names import living_jobs
 from swarm.cli.shared import complain, print_json
 from swarm.cli.text import counted, printable
@@ -26,11 +27,18 @@ if TYPE_CHECKING:
 
 
 class LastingCommand(NamedTuple):
-    """A schedule or service, with its folder and the ids of the nodes on which it is known to have run."""
+    """A schedule or service, with its folder and the ids of the nodes on which it is known to have run.
+
+    Attributes:
+        project: the folder of this computer in which it was added, if its runs are jobs; else "".
+        age_s: since it was added or refreshed.
+    """
 
     name: str
     folder: LastingFolder
     nodes: set[str]
+    project: str = ""
+    age_s: float = 0.0
 
 
 def find_command(opened: Mesh, name: str, with_ended: bool) -> LastingCommand | None:
@@ -45,16 +53,26 @@ def find_command(opened: Mesh, name: str, with_ended: bool) -> LastingCommand | 
     ask, pid = asker(opened), rows[-1]["pid"]
     jobs = living_jobs(ask, name) or [pid]
     nodes = {short(row["node"]) for job in jobs for row in ask("logs", {"job": job}) if row["node"]}
-    return LastingCommand(name, LastingFolder(job_row(ask, pid)["submitter"]), nodes)
+    folder = LastingFolder(job_row(ask, pid)["submitter"])
+    meta = rows[-1]["meta"]
+    project = meta["folder"] if SUBMITS in meta and was_started_here(opened.name, name) else ""
+    return LastingCommand(name, folder, nodes, project, rows[-1].get("age_s") or 0.0)
 
 
 def save_files(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> int:
-    """Save the files of each node in a folder of its name, and return the exit code.
+    """Save the files of its runs' jobs, or of each node in a folder of its name; return the exit code.
 
     Args:
         opened, command: the mesh, and whose files.
         given: the parameters of `swarm results`; its TASK names a node.
     """
+    is_plain = not any([given[option] for option in ("task", "save", "output", "as_json")])
+    if is_plain and os.path.isdir(command.project):  # noqa: PTH112 - a Path takes "" for "."
+        return save_runs(opened, command.name, Path(command.project), command.age_s)
+    return _save_folders(opened, command, given)
+
+
+def _save_folders(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> int:
     name, only = command.name, given["task"]
     if given["is_tree"] or given["output"]:
         raise click.UsageError(f"the files of {name!r} are saved as DIR/NODE/FILE; use only --save DIR")

@@ -1,0 +1,68 @@
+"""The runs of a schedule whose script uses the mesh. Each is a job, which the schedule's node submits.
+
+That node takes the place of the user's computer: the workspace is the lasting folder, so a run sees what
+earlier ones wrote. The user gets the files from the jobs, as those of any detached submission.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import signal
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from swarm.cli.jobs.detached.schedule_jobs import runs_of
+from swarm.cli.shared import connect
+from swarm.client.management.queries import ENDED
+from swarm.core.errors import ConfigError, SwarmError
+from swarm.exec.ipc.environment import DUE_VARIABLE
+from swarm.wire.levels import LEVEL_0_10
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+
+_IMPORTS_SWARM: Final = re.compile(rb"(?m)^[ \t]*(from swarm\b|import (?:[\w. ]+,\s*)*swarm\b)")
+
+
+def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]) -> list[str]:
+    """Return what follows `swarm submit` for a command; nothing if it is to run directly.
+
+    Any other script gains nothing by a job, which would cost a client and writes to cards at each run.
+
+    Raises:
+        ConfigError: the mesh has a node that could not submit it.
+    """
+    words = [word for word in argv[1:2] if word != "-u"] + list(argv[2:])
+    count = 2 if words[:1] == ["-m"] else 1
+    is_script = len(words) >= count and (count == 2 or words[0].endswith(".py"))
+    is_python = re.fullmatch(r"python[\d.]*", argv[0])
+    if not (is_python and is_script and any(map(_IMPORTS_SWARM.search, sources))) or opened.signing_key:
+        return []
+    if opened.engine.session.mesh_level < LEVEL_0_10:
+        raise ConfigError(
+            "a scheduled script that uses the mesh needs 0.10 on all nodes; run `swarm upgrade`"
+        )
+    return [*words[:count], "--", *words[count:]]
+
+
+@click.command("submit", hidden=True, context_settings={"allow_interspersed_args": False})
+@click.argument("name")
+@click.argument("words", nargs=-1, type=click.UNPROCESSED)
+@click.pass_context
+def submit_run_command(ctx: click.Context, name: str, words: tuple[str, ...]) -> int:
+    """On a node: submit a run of the schedule NAME, and wait for it."""
+    from swarm.cli.submit.command import submit_command
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that a stop cancels the job
+    with connect(None, "", "swarm cron") as opened:
+        for row in runs_of(opened, name):
+            if row["state"] not in ENDED:  # its client was lost, and runs must not overlap
+                with contextlib.suppress(SwarmError):  # it has just ended
+                    opened.call("cancel", {"job": row["job"]})
+    options = ["--no-stdin", f"--name={name} {os.environ[DUE_VARIABLE]}", *words]
+    with submit_command.make_context("submit", options, ctx) as inner:
+        return int(submit_command.invoke(inner))

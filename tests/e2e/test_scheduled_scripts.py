@@ -1,0 +1,101 @@
+"""A scheduled script that uses the mesh, on nodes that cannot see the project's folder."""
+
+import json
+import re
+
+import pytest
+
+from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
+from tests.mesh_processes import wait_for
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+# ruff: noqa: F811 - fixtures
+
+NIGHT = """
+import glob, os, sys, uuid, networkx, swarm
+from pathlib import Path
+def count(folder):
+    words = sum(len(Path(name).read_text().split()) for name in glob.glob(f"{folder}/*.txt"))
+    return words, os.environ["API_" + "TOKEN"], uuid.uuid4().hex
+def tally(counted):
+    path = Path("out/runs")
+    path.write_text(str(int(path.read_text()) + 1 if path.exists() else 1))
+    return path.read_text()
+Path("out").mkdir(exist_ok=True)
+graph = networkx.DiGraph([("count", "tally")])
+graph.add_node("count", task=swarm.task(count, sys.argv[1]), tags=["node=pi1"])
+graph.add_node("tally", task=tally)
+with swarm.connect() as mesh:
+    run = mesh.run_graph(graph, keep=["count"], rerun=["tally"] if "--count" in sys.argv else [])
+    line = " ".join(map(str, ["run", run.result("tally"), *run.result("count")]))
+print(line)
+assert os.environ["SWARM_CRON_TIME"]
+print(line, file=open("lines.txt", "a"))
+"""
+FILES = {
+    "pyproject.toml": '[tool.swarm]\nwith = ["docs"]\n',
+    ".gitignore": "docs\nout\nprivate\n",
+    "docs/a.txt": "one two",
+    "docs/b.txt": "three",
+    "private/a.txt": "stays at home",
+    "night.py": NIGHT,
+}
+ADD = ("cron", "add", "--tag=node=pi0", "--env=API_TOKEN=abc")
+
+
+def printed(project, name, pattern, count=1):
+    def found():
+        ran = project.run("logs", name)
+        lines = re.findall(pattern, ran.out + ran.err)
+        assert "exited with 1" not in ran.out + ran.err or "exited" in pattern, ran
+        return lines if len(lines) >= count else None
+
+    return wait_for(found, 120.0, pattern)
+
+
+@pytest.fixture
+def name(project):
+    """Give a schedule's name, and a lasting folder without the files of other tests."""
+    yield project.folder.name
+    project.run("cron", "remove", project.folder.name)
+    project.run("run", "--all", "--lasting", "--", "sh", "-c", "rm -rf ./* ./.[a-z]*")
+
+
+def test_each_run_is_a_job_that_builds_on_the_last(project, name):
+    project.write(FILES)
+    project.run(*ADD, name, "*/2 * * * * *", "--reuse", "--", "python", "night.py", "docs", "--count")
+    printed(project, name, "exited with 0", 2)
+    first, second = [line.split() for line in printed(project, name, r"run \d+ .*")[:2]]
+    assert (first[:4], second[:4]) == (["run", "1", "3", "abc"], ["run", "2", "3", "abc"])
+    assert first[4] == second[4], "the count is reused"
+    jobs = json.loads(project.run("jobs", "--json").out)
+    assert len([job for job in jobs if job["name"].startswith(f"{name} 2") and job["state"] == "done"]) >= 2
+
+    def fetched():
+        project.run("results", name)
+        lines = (project.folder / "lines.txt").read_text().splitlines()
+        assert [line.split()[1] for line in lines] == [str(number + 1) for number in range(len(lines))]
+        assert (project.folder / "out/runs").read_text() == str(len(lines))
+        return lines
+
+    assert len(fetched()) >= 2
+    project.write({"docs/c.txt": "four five"})
+    project.run("cron", "refresh", name)
+    wait_for(lambda: fetched()[-1].split()[2] == "5", 120.0, "a run with the new document")
+    names = {path.name for path in project.folder.iterdir()}
+    assert names == {"pyproject.toml", ".gitignore", "docs", "private", "night.py", "out", "lines.txt"}
+
+
+def test_a_script_behind_a_shell_gives_its_graph_the_files_too(project, name):
+    project.write(FILES)
+    project.run(*ADD, name, "*/2 * * * * *", "--", "sh", "-c", "python night.py docs")
+    lines = printed(project, name, r"run (\d+ \d+ \w+)", 2)
+    assert lines[:2] == ["1 3 abc", "2 3 abc"]
+
+
+@pytest.mark.parametrize("words", [("python", "night.py"), ("sh", "-c", 'python night.py "$0"')])
+def test_a_run_fails_for_a_file_that_was_not_sent(project, name, words):
+    project.write({**FILES, "night.py": NIGHT.replace("sys.argv[1]", "sys.argv[1][::-1]")})
+    project.run(*ADD, name, "*/2 * * * * *", "--", *words, "private"[::-1])
+    assert printed(project, name, r"the run of \S+ (exited with \d|needs)")[0] != "exited with 0"
+    assert printed(project, name, r"exited with 9|private/a.txt")
