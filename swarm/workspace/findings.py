@@ -15,7 +15,7 @@ from swarm.trees.descriptors import reading
 from swarm.trees.originals import digest_and_size
 from swarm.wire.facts import digest_of
 from swarm.workspace.folders.identity import is_same
-from swarm.workspace.folders.library_caches import FONT_FOLDERS, fonts_in, is_of_library
+from swarm.workspace.folders.library_caches import FONTS, STATE_FOLDERS, fonts_in, is_of_library, path_in_home
 from swarm.workspace.folders.logins import is_unused
 from swarm.workspace.tracing.builds import absent_here
 
@@ -24,8 +24,6 @@ SMALL_BYTES_MAX: Final = 1024 * 1024
 ABSENT, FOLDER = b"", b"folder"
 CHANGING: Final = b"changing"
 """The state of a path that work is about to change. It equals no other."""
-FONTS: Final = FONT_FOLDERS[0]
-"""The name of the one finding about all fonts that a user has installed."""
 FONTS_CURE: Final = "install the same fonts for the user of each node"
 CONFIRMED, DIFFERENT, SAME_SIZE, TOLERATED = range(4)
 """The client's verdicts. After `SAME_SIZE` only a digest can tell. `TOLERATED` is an accepted difference."""
@@ -65,6 +63,11 @@ class Finding(NamedTuple):
         return self.base == "home" and is_of_library(self.name)
 
     @property
+    def is_state(self) -> bool:
+        """Whether it may be what some library keeps for itself, rather than a download."""
+        return self.base == "home" and self.name.startswith(STATE_FOLDERS) and not self.is_download
+
+    @property
     def is_fonts(self) -> bool:
         """Whether it stands for all fonts that a user has installed."""
         return self.base == "home" and self.name == FONTS
@@ -81,11 +84,9 @@ class Finding(NamedTuple):
 
     def path_here(self, root: str) -> str:
         """On the client: return the path that a local run would have used."""
-        home = os.path.expanduser("~")
-        caches = os.environ.get("XDG_CACHE_HOME")
-        if self.base == "home" and caches and self.name.startswith(".cache/"):
-            return os.path.join(caches, self.name.removeprefix(".cache/"))
-        bases = {"root": root, "home": home, "temporary": tempfile.gettempdir(), "program": root}
+        if self.base == "home":
+            return path_in_home(self.name)
+        bases = {"root": root, "temporary": tempfile.gettempdir(), "program": root}
         return os.path.normpath(os.path.join(bases[self.base], self.name))
 
     def difference(self, root: str) -> str:
@@ -109,6 +110,8 @@ class Finding(NamedTuple):
             return CONFIRMED if absent_here([self.name], project) else DIFFERENT
         path = self.path_here(str(project))
         if not (self.is_hidden or is_users(Path(path), project)) or self.is_on_own_disk(path):
+            return CONFIRMED
+        if self.is_state and not os.path.lexists(path):  # a local run would make its own
             return CONFIRMED
         is_possible = self.is_hidden or os.access(os.path.dirname(path), os.W_OK)
         own = self._state_here(path)

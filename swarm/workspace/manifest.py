@@ -94,6 +94,7 @@ class Header(NamedTuple):
         spelled_out: the names in the folder that the work's text gives by their absolute paths.
         home: the client's home folder; "" for work that is aimed at nodes, and keeps their files.
         why_partial: the folder, and why tasks see only its named files; "" if they see all.
+        library_places: those that the user has added to `swarm.workspace.folders.library_files.PLACES`.
     """
 
     roots: str = ""
@@ -110,6 +111,7 @@ class Header(NamedTuple):
     spelled_out: tuple[str, ...] = ()
     home: str = ""
     why_partial: str = ""
+    library_places: tuple[str, ...] = ()
 
     @property
     def is_of_windows(self) -> bool:
@@ -154,13 +156,15 @@ class Manifest(NamedTuple):
             more["home"] = self.header.home
         if self.header.why_partial:
             more["why_partial"] = self.header.why_partial
+        if self.header.library_places:
+            more["library_places"] = self.header.library_places
         names = steps_to(layout.project)
         rows = [*[Entry(stat.S_IFDIR | 0o755)] * len(names), *entries.values()]
         names += map(layout.tree_name, entries) if layout.top else entries
         columns: list[Any] = [list(map(operator.itemgetter(at), rows)) for at in range(len(Entry._fields))]
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
         more["ranks"] = columns.pop()
-        fields = [self.header[:-5], self.cached, names, columns, more]
+        fields = [self.header[:-6], self.cached, names, columns, more]
         return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
 
 
@@ -182,6 +186,7 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
             tuple(map(str, more.get("spelled_out", ()))),
             more.get("home", ""),
             more.get("why_partial", ""),
+            tuple(map(str, more.get("library_places", ()))),
         ]
         columns[2] = list(itertools.accumulate(columns[2]))
         for column, example in zip(columns, Entry(0)[:-1], strict=True):

@@ -32,6 +32,7 @@ from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.added import AddedFolders, folders_among, is_above
 from swarm.workspace.folders.advice import entry_to_send, is_users, path_to_send
 from swarm.workspace.folders.library_caches import is_library_cache
+from swarm.workspace.folders.library_files import is_followed, users_places
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
@@ -310,7 +311,11 @@ class Workspace:
                 [is_within(path, one) or is_within(one, path) for one in self._asked]
             )
             is_served = path in self._secrets or (why == MAY_BE_SECRET and not self.is_partial)
-            if is_asked or is_served or (is_added and why == ELSEWHERE):
+            if (
+                is_asked
+                or is_served
+                or ((is_added or (not self.is_detached and is_followed(path))) and why == ELSEWHERE)
+            ):
                 del self.selection.withheld[path]
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out
@@ -499,7 +504,8 @@ class Workspace:
         has_local_paths |= bool(layout.top)
         return Header(
             "\n".join(sorted(roots, key=lambda root: (root != self.root.as_posix(), root))),
-            str(self.root.stat().st_ino),
+            # The node of a lasting folder must not take that for the original of files which were not sent.
+            f"{'lasting-' if self._is_lasting else ''}{self.root.stat().st_ino}",
             CURE if self.is_whole else cure,
             self.is_in_place or self.is_live or has_local_paths or folds_case or not is_complete,
             self.is_in_place,
@@ -514,6 +520,7 @@ class Workspace:
             tuple(sorted(self._spelled_out - {""})),
             os.path.expanduser("~") if self.is_live or self._can_include else "",
             f"{self.root} {self._why_partial}" if self.is_partial else "",
+            users_places(),
         )
 
     def _roots(self) -> set[str]:

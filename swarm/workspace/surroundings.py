@@ -13,9 +13,15 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, final
 
-from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, FONTS, SMALL_BYTES_MAX, Finding, state_at
+from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, SMALL_BYTES_MAX, Finding, state_at
 from swarm.workspace.folders.identity import identity_of
-from swarm.workspace.folders.library_caches import FONT_CACHES, FONT_FOLDERS, is_disposable, is_of_library
+from swarm.workspace.folders.library_caches import (
+    FONT_CACHES,
+    FONT_FOLDERS,
+    FONTS,
+    is_disposable,
+    is_of_library,
+)
 from swarm.workspace.folders.logins import GIT_SETTINGS, NETRC, git_command
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import absolute, installation

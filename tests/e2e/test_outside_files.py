@@ -180,13 +180,14 @@ def test_a_plain_map_follows_the_same_rule(both):
 
 
 @OTHER_PATH
-def test_fonts_that_a_node_lacks_are_an_error(both):
+def test_fonts_follow_the_work_and_have_a_list_of_their_own(both):
     laptop, owner = both
-    line = "test -e ~/.cache/fontconfig/list || true"
-    write({"../.fonts/own.ttf": "font"})
-    assert "fonts" in command(laptop, line, code=1)[1]
-    write({owner / ".fonts/own.ttf": "font"})
-    command(laptop, line)
+    line = "f=~/.cache/fontconfig/list; test -e $f || ls ~/.fonts > $f; cat $f"
+    write({"../.fonts/own.ttf": "font", owner / ".fonts/theirs.ttf": "font"})
+    assert command(laptop, line)[0] == "own.ttf\n"
+    write({"../.fonts/second.ttf": "font"})
+    assert command(laptop, line)[0] == "own.ttf\nsecond.ttf\n"
+    assert tree(owner) == {".fonts/theirs.ttf": "font"}
 
 
 @OTHER_PATH
@@ -308,11 +309,13 @@ def test_a_library_keeps_no_settings_of_an_earlier_program(both):
 
 
 @OTHER_PATH
-def test_refused_settings_are_refused_again(both):
+def test_the_clients_settings_replace_those_of_the_node(both):
     laptop, owner = both
     name = ".config/matplotlib/matplotlibrc"
     write({"dag.py": WIDTH, owner / name: "lines.linewidth: 2", f"../{name}": "lines.linewidth: 4"})
-    assert laptop.run("python", "dag.py")[0].count("FileUnavailable") == 2
+    assert laptop.run("python", "dag.py")[0].split() == ["4.0"] * 2
+    write({f"../{name}": "lines.linewidth: 5"})
+    assert laptop.run("python", "dag.py")[0].split() == ["5.0"] * 2
 
 
 @OTHER_PATH

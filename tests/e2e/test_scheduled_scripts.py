@@ -93,6 +93,13 @@ def test_a_script_behind_a_shell_gives_its_graph_the_files_too(project, name):
     assert lines[:2] == ["1 3 abc", "2 3 abc"]
 
 
+def test_a_script_does_not_take_a_file_that_was_not_sent_for_absent(project, name):
+    script = "import contextlib, swarm\nwith contextlib.suppress(OSError):\n    open('txt.a/etavirp'[::-1])"
+    project.write({**FILES, "night.py": script})
+    project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py")
+    assert printed(project, name, r"the run of \S+ (exited with \d|needs)")[0] != "exited with 0"
+
+
 @pytest.mark.parametrize("words", [("python", "night.py"), ("sh", "-c", 'python night.py "$0"')])
 def test_a_run_fails_for_a_file_that_was_not_sent(project, name, words):
     project.write({**FILES, "night.py": NIGHT.replace("sys.argv[1]", "sys.argv[1][::-1]")})

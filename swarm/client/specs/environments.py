@@ -31,6 +31,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from weakref import WeakSet
 
+from swarm.client.console.notebook import is_notebook
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text, checked_variables
 from swarm.client.specs.source.source_needs import needs_of_source
@@ -273,7 +274,8 @@ def program_workspace(root: Path | None = None, is_live: bool = True) -> Workspa
 def named_by_program() -> list[str]:
     """Return the files of the current folder that this program's script mentions."""
     named = Selection()
-    named.add_mentioned(mentions_of(sys.argv))
+    if not is_notebook():  # its script is the kernel, whose imports would take minutes to search
+        named.add_mentioned(mentions_of(sys.argv))
     return list(named.files)
 
 

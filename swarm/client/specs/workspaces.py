@@ -28,6 +28,7 @@ from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 from swarm.workspace.findings import DIFFERENT, TOLERATED, Finding
 from swarm.workspace.folders.added import is_above
+from swarm.workspace.folders.library_files import LibraryFiles
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
@@ -77,6 +78,7 @@ class SessionFiles:
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
         handlers[MISSED] = self._missed
+        handlers.update(LibraryFiles().handlers())
         handlers.update({VERSION: self._version, EXISTING: self._existing, CONFIRM: self._confirm})
         self._holders_of_writes: dict[tuple[str, int], HeldWrites] = {}
         self._held_packs, self._peers, self._local_nodes = held_packs, peers, local_nodes

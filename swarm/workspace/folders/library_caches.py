@@ -17,7 +17,7 @@ _BUILT: Final = (
     *("mesa_shader_cache", "mesa_shader_cache_db", "nvidia", "pocl", "pyopencl", "pytools", "blender"),
     *("torch_extensions", "torch/kernels", "numba", "cython", "jedi", "parso", "black", "pylint", "arviz"),
     *("pint", "pip", "uv", "python-entrypoints", "ccache", "go-build", "zig", "YAPF", "pytensor", "vispy"),
-    *("warp", "taichi"),
+    *("warp", "taichi", "Microsoft/DeveloperTools"),
 )
 IN_CACHE_FOLDER: Final = (
     *("huggingface", "torch", "whisper", "clip", "scikit-image", "scipy-data", "seaborn", "astropy", "deno"),
@@ -41,7 +41,13 @@ CACHES: Final = (
     *[f"{folder}/{name}" for folder in _CACHE_FOLDERS for name in IN_CACHE_FOLDER],
     *_DISPOSABLE,
 )
+STATE_FOLDERS: Final = (".cache/", ".local/state/")
+"""Where any library may keep what it can do without, as the XDG specification has it."""
+FOLLOWED: Final = ".libraries"
+"""In an executor's folder: the links to the client's files (`swarm.exec.runtime.watcher.followed_files`)."""
 FONT_FOLDERS: Final = (".local/share/fonts", ".fonts", "Library/Fonts")
+FONTS: Final = FONT_FOLDERS[0]
+"""The name that stands for all fonts that a user has installed."""
 FONT_CACHES: Final = (".cache/fontconfig", ".cache/matplotlib", ".fontconfig")
 """These are disposable only between computers whose users have installed the same fonts."""
 
@@ -57,6 +63,14 @@ def is_disposable(name: str) -> bool:
 def is_of_library(name: str) -> bool:
     """Return whether a name is in one of `CACHES`."""
     return f"{name}/".startswith(_STARTS)
+
+
+def path_in_home(name: str) -> str:
+    """On the client: return the path that a local run would use for a name."""
+    caches = os.environ.get("XDG_CACHE_HOME")
+    if caches and name.startswith(".cache/"):
+        return os.path.join(caches, name.removeprefix(".cache/"))
+    return os.path.normpath(os.path.join(os.path.expanduser("~"), name))
 
 
 def fonts_in(home: str) -> bytes:

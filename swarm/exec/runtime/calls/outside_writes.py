@@ -31,7 +31,9 @@ from swarm.workspace.findings import CHANGING, Finding
 from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.paths import TREE_PREFIX, is_filled
 
-_OF_EXECUTOR: Final = re.compile(r"work|working_dir-\w{8}|workspace-\w{8}|environment|activity|own-.*|\.tmp")
+_OF_EXECUTOR: Final = re.compile(
+    r"work|working_dir-\w{8}|workspace-\w{8}|environment|activity|own-.*|\.tmp|\.libraries"
+)
 _MARKS: Final = (CLAIM, START, STOP, WAITS)
 _IN_WORD: Final = re.compile(r"""(?:^-\w|^|[\s<>|;&(='":,])((?:/|\.\./|~/|\$HOME/)[^\s<>|;&()'"]*)""")
 _NOT_RESULTS: Final = re.compile(

@@ -14,7 +14,8 @@ from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.packages.import_hook import SETTINGS
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.workspace.folders.library_caches import is_of_library
-from swarm.workspace.steps.task_record import HIDDEN, NodeFile
+from swarm.workspace.folders.library_files import PLACES, unit_of
+from swarm.workspace.steps.task_record import NodeFile
 from swarm.workspace.tracing.builds import build_of
 from swarm.workspace.tracing.trace import Program, Trace
 
@@ -71,7 +72,7 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
     sent = {
         name: version
         for name, version in seen.items()
-        if name.startswith(HIDDEN) and not is_of_library(name[2:])
+        if name.startswith("~/") and (unit_of(name[2:], PLACES) or not is_of_library(name[2:]))
     }
     versions = (
         (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))

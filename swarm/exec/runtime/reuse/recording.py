@@ -15,6 +15,7 @@ from swarm.exec.runtime.reuse.node_files import (
     version_at,
 )
 from swarm.trees.layout import Layout, is_within
+from swarm.workspace.folders.library_caches import FOLLOWED
 from swarm.workspace.observations import (
     UNREADABLE,
     Observations,
@@ -59,9 +60,9 @@ def record_of(
         {*seen.read, *seen.listed, *tested, *missed} - seen.written - {one.path for one in trace.programs}
     )
     files = [
-        NodeFile(path, "", "" if path in seen.missed else version_at(path))
+        NodeFile(_in_home(path), "", "" if path in seen.missed else version_at(path))
         for path in outside
-        if path[0] == "/" and not any([is_within(path, one) for one in _own_folders(node_home)])
+        if path[0] == "/" and not any([is_within(_in_home(path), one) for one in _own_folders(node_home)])
     ]
     sources = {".", *[name.rpartition("/")[0] or "." for name in versions if name.endswith(".py")]}
     return TaskRecord(
@@ -79,6 +80,12 @@ def record_of(
         uses_packages(trace),
         {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
     )
+
+
+def _in_home(path: str) -> str:
+    """Return the path that a task has used for a file of a library that came from the client."""
+    _, is_followed, rest = path.partition(f"/{FOLLOWED}/library-")
+    return f"~/{rest.partition('/')[2]}" if is_followed else path
 
 
 @functools.cache

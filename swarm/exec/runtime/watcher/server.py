@@ -19,6 +19,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.call_observer import CallObserver, shared_byte
 from swarm.exec.runtime.watcher.confined_calls import ConfinedCalls
+from swarm.exec.runtime.watcher.followed_files import FollowedFiles
 from swarm.exec.runtime.watcher.task_changes import TaskChanges
 from swarm.exec.runtime.watcher.task_view import TaskView
 from swarm.exec.runtime.watcher.transfers import ClientAccess, Transfers
@@ -82,6 +83,7 @@ class Watcher(TraceServer):
             self._tracer, self.files, self.view, self.changes, self.transfers, self.forget_observations
         )
         self._store = store
+        self._followed: FollowedFiles | None = None
         self._refusal: FileUnavailable | None = None  # of all later functions, which may keep what was read
         self._harmless: set[str] = set()  # patterns at which the client has nothing
         self._tree = self.files.tree
@@ -110,6 +112,8 @@ class Watcher(TraceServer):
             ask = Verdicts(self.transfers, self._store, job, header.inode).of
             self._outside = OutsideFiles(self.view.surroundings(), ask, header.cure, _beside(header))
             self._refusal = None
+        if is_new:
+            self._follow_libraries(header)
         self._tracer.pass_libraries(
             self._tree.root,
             *header.roots.splitlines(),
@@ -117,6 +121,18 @@ class Watcher(TraceServer):
             packages=str(self._shared),
         )
         return header, lacking
+
+    def _follow_libraries(self, header: Header) -> None:
+        if self._followed is not None:
+            self._followed.close()
+        scratch = scratch_of(self._tree.root)
+        self._followed = FollowedFiles(self.transfers, self._store, scratch, header) if header.home else None
+
+    def _is_followed(self, request: Request | None) -> bool:
+        """Lead a call for a library's file to the client's version. A pool has it confirmed instead."""
+        if request is None or self._followed is None or self.confined.is_pool:
+            return False
+        return self.view.is_translating() and self._followed.redirect(request)
 
     def adopt(self, digests: Mapping[str, bytes]) -> None:
         """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
@@ -262,7 +278,7 @@ class Watcher(TraceServer):
         return self.view.on_node(search_path)
 
     def _answer(self, request: Request | None) -> int | None:
-        result = self.view.answer(request)
+        result = None if self._is_followed(request) else self.view.answer(request)
         if self._variables is not None and request is not None:
             self._variables.check(request, self._tracer.recorder.is_of_executor(request.pid))
         return result
