@@ -12,6 +12,7 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.console.task_output import is_shown
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.mesh import Mesh
+from swarm.client.processes.mailbox import process_box
 from swarm.client.session_folder import WorkspaceOption
 
 
@@ -35,7 +36,7 @@ class LocalMesh(Mesh):
         self.following.infers = False  # its nodes have this Python
         self.shell_settings = None  # and these variables
         self.use_workspace(workspace, environment)
-        self.shows_output = is_shown(output)
+        self.shows_output = is_shown(output, bool(process_box))
         self.nodes_started: Final = nodes
 
     def close(self, cancel: bool = False) -> None:

@@ -1083,7 +1083,7 @@ def unopened_mesh(
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
     opened.signing_key = chosen_key(home)
     opened.use_workspace(workspace, environment)
-    opened.shows_output = is_shown(output)
+    opened.shows_output = is_shown(output, bool(process_box))
     return opened
 
 

@@ -18,17 +18,17 @@ LINE_SIZE_MAX: Final = 65_536
 """A longer line is shown in pieces."""
 
 
-def is_shown(output: bool | None) -> bool:
+def is_shown(output: bool | None, is_process: bool = False) -> bool:
     """Return whether output is shown: as a program says, by default as the environment does.
 
-    A task shows that of its own tasks, which so becomes part of its job's log. So does a notebook.
+    A task shows that of its own tasks, which so becomes part of its job's log, unless it `is_process`.
+    A notebook shows it too.
     """
-    from swarm.client.processes.mailbox import process_box  # commands import this module too
-    from swarm.exec.runtime.this_task import is_in_task
+    from swarm.exec.runtime.this_task import is_in_task  # commands import this module too
 
     if output is not None:
         return output
-    is_default = is_notebook() or (is_in_task() and not process_box)
+    is_default = is_notebook() or (is_in_task() and not is_process)
     return os.environ.get(OUTPUT_VARIABLE, "1" if is_default else "") == "1"
 
 
