@@ -42,7 +42,7 @@ from tests.mesh_processes import read_log, wait_for
 ANSWER_S = 2.0
 CLEARING_S = 10.0
 """Orders to release are on their way, and folders are removed by threads."""
-_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace", "ancestors", "activity")
+_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace", "ancestors", "activity", ".libraries")
 
 
 class Place(Protocol):

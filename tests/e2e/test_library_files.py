@@ -48,6 +48,7 @@ def test_a_model_arrives_once_and_counts_for_reuse(both, words):
     assert laptop.run(*words)[0].split()[:2] == [blob, "new"]
 
 
+@pytest.mark.gate
 def test_the_user_adds_places_and_private_files_stay(both):
     laptop, _ = both
     write(

@@ -108,6 +108,7 @@ def test_a_package_that_is_found_only_by_its_name_gives_no_stale_result(project)
     assert shop.answer(*SUBMIT, "other.py")[1] == "second"
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("way", [(), SUBMIT], ids=["python", "submit"])
 def test_tracebacks_and_the_debugger_show_its_real_paths(project, way):
     shop = Shop(project, "src")
