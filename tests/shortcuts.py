@@ -4,7 +4,7 @@ from swarm.core.ids import NO_NODE
 from swarm.daemon.recorder import MAGIC, VERSION
 from swarm.election.config import ElectionConfig
 from swarm.election.council import rank_all
-from swarm.serialization.serialize import load_function_and_levels
+from swarm.serialization.serialize import load_function_and_state
 from swarm.wire.codec import unpack_untrusted
 
 
@@ -14,7 +14,7 @@ def choose_council(candidates, leader=NO_NODE, config=None):
 
 
 def load_function(data):
-    return load_function_and_levels(data)[0]
+    return load_function_and_state(data)[0]
 
 
 def command_for(template, row, number):

@@ -388,7 +388,7 @@ class Mesh:
             reuse = id is None and self._folder.project.reuse
         reusing = self._begin_graph(job, reuse, nodes_named(rerun, graph), dry_run)
         try:
-            with reusing.pickling if reusing else contextlib.nullcontext():
+            with reusing.pickling if reusing else _pickling_of(job):
                 kept = self._add_graph(
                     job, read_graph(graph, chosen), keep, {**self.task_defaults, **defaults}
                 )
@@ -1019,6 +1019,13 @@ class Mesh:
             self.in_session(lambda: self.engine.follow_job(job))
         elif not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
             raise ConnectionLost("this session is closed; open another with swarm.connect()")
+
+
+def _pickling_of(job: ClientJob) -> contextlib.AbstractContextManager[None]:
+    """Return the block in which a graph without reuse is built. An id must not depend on unused variables."""
+    from swarm.client.reuse.graph_pickling import GraphPickling  # it loads cloudpickle
+
+    return contextlib.nullcontext() if job.builder.is_named else GraphPickling().active()
 
 
 def session_name(name: str) -> str:

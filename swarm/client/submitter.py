@@ -207,7 +207,7 @@ class Submitter:
         function = function.function if isinstance(function, Preset) else function
         job = cast(ClientJob, head[-1].job)
         snapshots = job.builder.snapshots
-        data, python, is_constant, _ = snapshots.take(function, outputs, batch)
+        data, python, is_constant, *_ = snapshots.take(function, outputs, batch)
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
         if (job.writes or job.builder.returned) and options.retries:

@@ -9,9 +9,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
-from swarm.pools.acceptance.global_watch import LocalWatch
 from swarm.pools.sharing import digest_of
 from swarm.pools.usage import Usage, begin_sample, end_sample
+from swarm.state.global_watch import LocalWatch
 
 MAP, STARMAP, ARGUMENTS, KEYWORDS = range(4)
 """What an item is: the argument of `Pool.map`, those of `starmap` or of an executor, or (args, kwargs)."""

@@ -358,7 +358,7 @@ class Dispatcher:
 def _log_handlers() -> dict[str, list[Any]]:
     if "logging" not in sys.modules:
         return {}
-    from swarm.pools.snapshot.loggers import all_loggers  # it loads `logging`
+    from swarm.state.loggers import all_loggers  # it loads `logging`
 
     return {name: one.handlers[:] for name, one in all_loggers().items() if one.handlers}
 

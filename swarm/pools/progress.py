@@ -13,7 +13,8 @@ import threading
 import time
 from typing import Any, Final, final
 
-from swarm.pools.snapshot.shell import current_shell, is_kernel
+from swarm.pools.snapshot.shell import is_kernel
+from swarm.state.cells import current_shell
 
 _SAVE: Final = "\x1b7"
 _RESTORE: Final = "\x1b8"

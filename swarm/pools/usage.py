@@ -16,7 +16,7 @@ from types import FunctionType
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.pools.acceptance.audit import listen
-from swarm.pools.acceptance.global_watch import program_modules
+from swarm.state.global_watch import program_modules
 
 Counters: TypeAlias = tuple[float, float, int, int, int]
 

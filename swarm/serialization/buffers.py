@@ -89,13 +89,6 @@ class Nowhere:
         """Drop the bytes."""
 
 
-def without_gaps(value: object) -> object:
-    """Return a large memoryview as something that pickle takes as a buffer, anything else as it is."""
-    if type(value) is memoryview and value.nbytes >= BUFFER_SIZE_MIN and value.contiguous:
-        return pickle.PickleBuffer(value)
-    return value
-
-
 def load_views(data: memoryview) -> tuple[memoryview, list[memoryview]]:
     """Return the pickle and the buffers that lie in `data`.
 

@@ -19,11 +19,12 @@ import io
 import marshal
 import os
 import pathlib
+import pickle
 import sys
 import typing
 import weakref
 from collections.abc import Callable
-from operator import setitem
+from operator import methodcaller, setitem
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, ForwardRef
 
@@ -512,6 +513,16 @@ def _reduce_alias(_pickler: ByValuePickler, alias: Any) -> Any:
     return make, (generic, arguments)
 
 
+def _reduce_view(_pickler: ByValuePickler, view: memoryview) -> Any:
+    """Return how to make a memoryview again. cloudpickle would give bytes, without format and shape."""
+    data = pickle.PickleBuffer(view if view.c_contiguous else bytearray(view.tobytes()))
+    cast = (
+        methodcaller("cast", view.format) if view.ndim == 1 else methodcaller("cast", view.format, view.shape)
+    )
+    cast(data.raw())  # it refuses a format that only an exporter such as NumPy can give
+    return cast, (StandIn(memoryview, data),)
+
+
 def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler, Any], Any]:
     """Return what takes apart a thing that pickle would look for in its module, where others lack that."""
     return lambda _pickler, item: NotImplemented if is_installed(item) else reduce(item)
@@ -521,6 +532,7 @@ REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
     CodeType: ByValuePickler.reduce_code,
     ModuleType: ByValuePickler.reduce_module,
     type(functools.lru_cache(len)): ByValuePickler.reduce_cached,
+    memoryview: _reduce_view,
     ForwardRef: lambda _, text: (ForwardRef, (text.__forward_arg__,)),
     typing.NewType: _unless_installed(lambda item: (typing.NewType, (item.__name__, item.__supertype__))),
     typing.TypeVar: _unless_installed(

@@ -30,7 +30,7 @@ from swarm.serialization.sent_modules import (
     Variable,
     home_of,
     imported,
-    kind_and_length,
+    kind_and_content,
     kind_of_secret,
     late_variable,
     roots_of,
@@ -177,7 +177,7 @@ class Imports:
             return [(reference, UNSENT + name, pickle.dumps(kind_of_secret(value), 5), None)]
         if not isinstance(owner, ModuleType) or _assigns_itself(owner, name):
             return []
-        kind = type(value).__name__ if may_send else kind_and_length(value)
+        kind = type(value).__name__ if may_send else kind_and_content(value)
         return [(reference, UNSENT + name, pickle.dumps(kind, 5), None)]
 
     def _parts_of(self, item: Any) -> Iterator[object]:

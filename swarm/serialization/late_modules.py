@@ -5,12 +5,13 @@ The import may depend on what the task does first, or never happen.
 
 from __future__ import annotations
 
+import functools
 import pickle
 import sys
-from collections.abc import Sequence
-from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from collections.abc import Callable, Sequence
+from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import ModuleType
-from typing import Final, NoReturn, final
+from typing import Any, Final, NoReturn, final
 
 from swarm.core.errors import SerializationError
 
@@ -25,52 +26,63 @@ class LateModules:
     Attributes:
         awaited: by module, the pickle whose loading sets its variables.
         importing: the awaited modules that the import in progress has begun.
+        on_import: is called when that has ended.
     """
 
     def __init__(self) -> None:
         self.awaited: Final[dict[str, bytes]] = {}
         self.importing: Final[list[str]] = []
+        self.on_import: Callable[[], object] = tuple
+        self._watched = set[str]()
 
     def expect(self, module: str, data: bytes) -> bool:
         """Load such a pickle now or after the import; return whether it has replaced another."""
         if module in sys.modules:
             pickle.loads(data)
             return False
-        if self not in sys.meta_path:
-            sys.meta_path.insert(0, self)
+        self.watch(self._watched)
         before = self.awaited.get(module, data)
         self.awaited[module] = data
         return before != data
 
+    def watch(self, modules: set[str]) -> None:
+        """Have `on_import` called after the import of some modules too, and no longer for earlier ones."""
+        self._watched = modules
+        if self not in sys.meta_path:
+            sys.meta_path.insert(0, self)
+
     def find_spec(
         self, name: str, path: Sequence[str] | None, _target: object = None, /
     ) -> ModuleSpec | None:
-        """Find an awaited module as Python does."""
-        spec = PathFinder.find_spec(name, path) if name in self.awaited else None
-        if spec is not None and isinstance(spec.loader, SourceFileLoader):
-            spec.loader = _Loader(name, spec.loader.path)
+        """Find an awaited or watched module as Python does."""
+        if name not in self.awaited and name not in self._watched:
+            return None
+        specs = (finder.find_spec(name, path) for finder in sys.meta_path if finder is not self)
+        spec = next(filter(None, specs), None)
+        loader: Any = spec and spec.loader
+        if isinstance(loader, SourceFileLoader):
+            vars(loader)["exec_module"] = functools.partial(self._execute, name, loader.exec_module)
         return spec
 
-
-LATE_MODULES: Final = LateModules()
-
-
-class _Loader(SourceFileLoader):
-    def exec_module(self, module: ModuleType) -> None:
+    def _execute(self, name: str, execute: Callable[[ModuleType], None], module: ModuleType) -> None:
         # A variable may refer to a class of the module that has imported this one, and is still incomplete.
-        begun = LATE_MODULES.importing
+        begun = self.importing
         is_outermost = not begun
-        begun.append(self.name)
+        begun.append(name)
         try:
-            super().exec_module(module)
+            execute(module)
         finally:
             names = begun.copy() if is_outermost else []
             del begun[: len(names)]
-        for name in names:
-            if data := LATE_MODULES.awaited.pop(name, b""):
+        for ended in names:
+            if data := self.awaited.pop(ended, b""):
                 pickle.loads(data)
         if is_outermost:
+            self.on_import()
             sys.audit(IMPORTED_EVENT)
+
+
+LATE_MODULES: Final = LateModules()
 
 
 @final

@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from importlib.machinery import SourceFileLoader
 from pathlib import Path, PurePath
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, final
 from weakref import WeakKeyDictionary
 
@@ -33,7 +33,7 @@ SENT: Final[ContextVar[SentModules | None]] = ContextVar("sent", default=None)
 """Those of the task that is being pickled."""
 
 GRAPH: Final[ContextVar[ReusableGraph | None]] = ContextVar("graph", default=None)
-"""The graph that is being pickled, if other jobs may take its results."""
+"""The graph that is being pickled, unless it has an id."""
 
 LATE: Final = "import "
 """Before the name of a module that a function imports in its body. No real variable has such a name."""
@@ -221,15 +221,18 @@ def with_variables(item: object, variables: list[Variable]) -> object:
         if name.startswith(LATE):
             assignments[0] += LATE_MODULES.expect(name.removeprefix(LATE), pickle.loads(data))
             continue
-        _received.setdefault(owner, {})[name] = data, roots
+        is_known = _received.setdefault(owner, {}).get(name) == (data, roots)
+        _received[owner][name] = data, roots
         if name.startswith(UNSENT):
-            _mark_unsent(owner, name.removeprefix(UNSENT), pickle.loads(data))
+            if not is_known:  # a large variable takes long to compare
+                _mark_unsent(owner, name.removeprefix(UNSENT), pickle.loads(data))
             continue
         taken, key = _taken.setdefault(owner, {}), digest(data)
         if taken.get(name) != key and (name in taken or not _has(owner, name, data, roots)):
             setattr(owner, name, pickle.loads(data))
             assignments[0] += 1
         taken[name] = key
+        _received[owner].pop(UNSENT + name, None)
     return item
 
 
@@ -266,11 +269,20 @@ def forget_late_modules() -> None:
     LATE_MODULES.awaited.clear()
 
 
-def kind_and_length(value: Any) -> str:
+def kind_and_content(value: Any) -> str:
     """Return what a node can compare of a variable that is too large to go along with every function."""
+    text = type(value).__name__
     with contextlib.suppress(Exception):  # it has no length
-        return f"{type(value).__name__} of {len(value):,} items"
-    return type(value).__name__
+        text += f" of {len(value):,} items"
+    content = hashlib.blake2b(digest_size=8)
+    pickler: Any = _Pickler(SimpleNamespace(write=content.update), 5)
+    # Neither the order of a set nor which equal objects are one is the same in two processes.
+    pickler.persistent_id = lambda item: sorted(map(repr, item)) if type(item) in (set, frozenset) else None
+    pickler.fast = True
+    with contextlib.suppress(Exception):  # it has no pickle
+        pickler.dump(value)
+        text += f" ({content.hexdigest()})"
+    return text
 
 
 def kind_of_secret(value: object) -> str:
@@ -283,8 +295,8 @@ def kind_of_secret(value: object) -> str:
 def _mark_unsent(module: ModuleType, name: str, kind: str) -> None:
     """Make a variable unusable, unless the import has given it such a value too, as it does with a lock."""
     own = vars(module).get(name)
-    own_kind = kind_of_secret(own) if kind.startswith(_SECRET) else kind_and_length(own)
-    if type(own).__name__ not in (kind, Unsent.__name__) and own_kind != kind:
+    own_kind = kind_of_secret(own) if kind.startswith(_SECRET) else kind_and_content(own)
+    if type(own).__name__ not in (kind, Unsent.__name__) and not own_kind.startswith(kind):
         setattr(module, name, Unsent(f"{module.__name__}.{name}", kind))
         _taken.setdefault(module, {})[name] = b""
         assignments[0] += 1

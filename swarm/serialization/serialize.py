@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import SerializationError, SwarmError
-from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
+from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped
 from swarm.serialization.labels import Labelled
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.modules.needed_modules import with_needs
@@ -56,6 +56,8 @@ _COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93
 """Plain pickle has copied what may have to stay itself: a generator of random numbers, an ``object()``."""
 _FOLDER_END: Final = b"/"
 """No pickle ends so."""
+_NO_LEVELS: Final = pickle.dumps((), PROTOCOL)
+"""Stands where releases before 0.10 have the levels of loggers."""
 _END_SIZE_BYTES: Final = 512
 """So much of each end of a plain pickle is searched for that: all of it would slow arrays down."""
 _FINGERPRINTED_SIZE_MAX: Final = 256 * 1024
@@ -207,7 +209,7 @@ def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
     if type(value) in _SCALARS:
         return [pickle.dumps(value, PROTOCOL)], ENCODING_PICKLE, ""
     buffers = Buffers()
-    data, python = _dump(without_gaps(value), what, buffers)
+    data, python = _dump(value, what, buffers)
     if buffers.views:
         return buffers.pieces(data), ENCODING_BUFFERS, python
     return [data], ENCODING_PICKLE, python
@@ -289,9 +291,14 @@ def function_witness(function: object) -> Witness | None:
     return _witness[0](function) if _witness and not _reducer.get() else None
 
 
-def with_log_levels(function: bytes, levels: tuple[tuple[str, int], ...]) -> bytes:
-    """Return the bytes of a function with the levels of loggers behind them, where pickle ignores them."""
-    return function + pickle.dumps(levels, PROTOCOL) if levels else function
+def dump_portable(value: object, what: str) -> bytes:
+    """Return one pickle of a value, for any node; raises as :func:`dump_value`."""
+    return _dump(value, what)[0]
+
+
+def with_state(function: bytes, state: bytes) -> bytes:
+    """Return the bytes of a function with a pickled `ScriptState` behind them, where pickle ignores it."""
+    return function + _NO_LEVELS + state if state else function
 
 
 def with_folder(function: bytes, folder: str) -> bytes:
@@ -449,13 +456,13 @@ def no_input(reference: Reference) -> int:
 # And back
 
 
-def load_function_and_levels(data: bytes) -> tuple[Callable[..., Any], dict[str, int]]:
-    """Return what :func:`dump_function` and :func:`with_log_levels` made bytes of; loading may raise."""
+def load_function_and_state(data: bytes) -> tuple[Callable[..., Any], bytes]:
+    """Return what :func:`dump_function` and :func:`with_state` made bytes of; loading may raise."""
     file = io.BytesIO(data)
     function = pickle.load(file)
     if not callable(function):
         raise TypeError(f"a {type(function).__name__} is not callable")
-    return function, dict(pickle.load(file)) if file.tell() < len(data) else {}
+    return function, file.read() if file.read(len(_NO_LEVELS)) == _NO_LEVELS else b""
 
 
 def load_call(data: bytes, load_input: LoadInput | None) -> tuple[tuple[Any, ...], dict[str, Any]]:

@@ -7,7 +7,8 @@ numbers of their own. They are news, not facts: some may be lost, and the result
 * ``STREAM_ITEMS``: pieces of items behind each other, each with the number of the item, its size, where the
   piece begins (u32 little-endian each), the encoding (u8), and the bytes: `PIECE_SIZE_MAX`, or what is left;
 * ``STREAM_NOTES``: a line about the run, in UTF-8 with its end. One that begins with `WARNING` is
-  swarm's own, and also reaches clients that asked for no output.
+  swarm's own, and also reaches clients that asked for no output;
+* ``STREAM_SCRIPT``: the pickle of a log record or a `Report`, for the program that has submitted the task.
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ from swarm.core.errors import DecodeError
 STREAM_PROGRESS: Final = 3
 STREAM_ITEMS: Final = 4
 STREAM_NOTES: Final = 5
-STREAMS_MAX: Final = 5
 STREAM_JOB_PROGRESS: Final = 6
 """Not of a task, but of the leader; see `swarm.wire.progress`."""
+STREAM_SCRIPT: Final = 7
+STREAMS_MAX: Final = 7
 TEXT_STREAM_MAX: Final = 2
 """Streams 1 and 2 are standard output and standard error."""
 NO_TASK: Final = -1
@@ -49,14 +51,14 @@ _HEADER: Final = 13
 
 
 def rows_for_all(rows: list[object]) -> list[object]:
-    """Return the rows that also reach a client which has asked for no output: warnings and job progress."""
+    """Return the rows that also reach a client which has asked for no output."""
     found: list[object] = []
     for row in rows:
         if isinstance(row, list) and len(row) > 4 and row[2] == STREAM_NOTES:
             data = row[4]
             if isinstance(data, bytes) and data.startswith(WARNING.encode()):
                 found.append(row)
-        elif isinstance(row, list) and len(row) > 4 and row[2] == STREAM_JOB_PROGRESS:
+        elif isinstance(row, list) and len(row) > 4 and row[2] in (STREAM_JOB_PROGRESS, STREAM_SCRIPT):
             found.append(row)
     return found
 

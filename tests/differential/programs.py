@@ -232,7 +232,7 @@ def _draw_script(seed):
     command = dice.choice([kind, kind, f"{kind}-detached"])
     runner = dice.choice(COMMANDS[command].runners)
     variant = dice.choice(list(DRAFTS)) if kind == "script" else EDITED
-    if runner == LACKS_EDGE or dice.random() >= (0.2 if faults else 0.7):
+    if runner == LACKS_EDGE or RUNNERS[runner].refusal or dice.random() >= (0.2 if faults else 0.7):
         variant = "once"
     program = Program(command, runner, variant, (), ",".join(faults))
     steps = [Step(part, _choose(dice, PLACES)) for part in dice.sample(PURE, dice.randint(1, 3))]

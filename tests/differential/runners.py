@@ -84,7 +84,8 @@ RUNNERS = POOLS | {
         "    os.replace('state.new', state)\nreturn []",
         offers=("",),
     ),
-    **dict.fromkeys(["each", *SHAPES, *FANS, *UNORDERED, *STYLES], Runner("", offers=("",))),
+    **dict.fromkeys(["each", *SHAPES, *FANS, *UNORDERED], Runner("", offers=("",))),
+    **{name: Runner("", offers=("",), refusal=style.refusal) for name, style in STYLES.items()},
 }
 START_METHODS = ("fork", "forkserver", "spawn")
 

@@ -99,6 +99,43 @@ _UNORDERED = """def on_mesh(mesh):
     graph.add_edge('wait', 'writer')
     return mesh.run_graph(graph).results()"""
 
+_STATEFUL = """import decimal, warnings
+stateless = step
+
+def step(i, weight, *inputs):
+    return b'%d' % state_of(i) + stateless(i, weight, *inputs)
+
+"""
+
+_SETTINGS = """decimal.getcontext().prec = 5
+warnings.simplefilter('error', UserWarning)
+
+def state_of(i):
+    try:
+        warnings.warn('odd')
+    except UserWarning:
+        return int(decimal.Decimal(i + 1) / 7 * 10**9)
+    return 0"""
+
+_SEEDS = """random.seed(3)
+OWN = random.Random(4)
+
+def state_of(i):
+    if i % 5 == 2:
+        random.seed(i)
+    return random.getrandbits(30) if i == 0 or i % 5 == 2 else OWN.getrandbits(30) if i == 9 else 1"""
+
+_MEMO = """SQUARES, CALLS = {}, []
+
+def state_of(i):
+    CALLS.append(i)
+    if i % 3 not in SQUARES:
+        SQUARES[i % 3] = (i % 3) ** 2
+    return SQUARES[i % 3]"""
+
+_DRAWS = "random.seed(3)\n\ndef state_of(i):\n    return random.getrandbits(30)"
+_SHARED = "SEEN = []\n\ndef state_of(i):\n    SEEN.append(i)\n    return len(SEEN)"
+
 _WITHOUT_FILES = "def use_files(i): pass\n\ndef before(): pass\n\ndef after(): pass"
 
 _MAIN = """if __name__ == '__main__':
@@ -119,6 +156,7 @@ class Style(NamedTuple):
         padding_bytes: of each result. A large one lies only where its task ran.
         has_files: whether the script and its tasks share files; see `file_use`.
         options: of `swarm.connect`.
+        refusal: a name in the error with which swarm has to refuse it.
     """
 
     code: str
@@ -127,6 +165,7 @@ class Style(NamedTuple):
     padding_bytes: int = 0
     has_files: bool = False
     options: str = ""
+    refusal: str = ""
 
 
 _IN_ORDER = _GRAPH.replace("ORDER", "NEEDS")
@@ -140,6 +179,18 @@ STYLES = {
     "heavy-futures": Style(_FUTURES, padding_bytes=200_000),
     "nested": Style(_NESTED, is_nested=True),
 }
+STYLES |= {
+    f"{name}-{form}": style._replace(code=f"{_STATEFUL}{code}\n\n{style.code}", refusal=refusal)
+    for name, code, refusal in [
+        ("settings", _SETTINGS, ""),
+        ("seeds", _SEEDS, ""),
+        ("memo", _MEMO, ""),
+        ("draws", _DRAWS, "same numbers"),
+    ]
+    for form, style in [("graph", STYLES["graph"]), ("futures", STYLES["futures"])]
+}
+# Futures of one function may each change their copy, as the calls of a process pool do.
+STYLES["shared-graph"] = Style(f"{_STATEFUL}{_SHARED}\n\n{_IN_ORDER}", is_graph=True, refusal="'SEEN'")
 LACKS_EDGE = "unordered-files"
 FILE_STYLES = {
     "files": Style(_IN_ORDER, is_graph=True, has_files=True),

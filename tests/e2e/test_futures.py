@@ -86,6 +86,7 @@ def test_wait_and_as_completed_mix_them_with_other_futures(mesh, tmp_path):
         dropped.cancel()
         assert concurrent.futures.wait([busy, dropped], WAIT_S, "FIRST_COMPLETED").done == {dropped}
     assert bad in concurrent.futures.wait([bad, other], WAIT_S, "FIRST_EXCEPTION").done
+    assert isinstance(bad.exception(), ZeroDivisionError)
     other.set_result(0)
     everything = {busy, bad, dropped, other, mesh.submit(abs, 1)}
     assert set(concurrent.futures.as_completed(everything, WAIT_S)) == everything

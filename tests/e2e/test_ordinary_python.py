@@ -199,7 +199,9 @@ with (
     for f in (sent, imported):
         found += [(m is one, *m.submit(f, Options()).result(120)) for m in (one, one, two, one, two)]
 """
-    counter = "import os\nSEEN = []\ndef count():\n SEEN.append(1)\n return os.getpid(), len(SEEN)"
+    counter = (
+        "import os\nSEEN = {}\ndef count():\n SEEN.setdefault(len(SEEN))\n return os.getpid(), len(SEEN)"
+    )
     calls = collections.Counter()  # both functions use the one module that a session imports
     for caller, pid, count in script(source, own_counter=counter):
         calls[caller, pid] += 1
@@ -334,8 +336,9 @@ def test_log_records_arrive_at_the_submitters_levels(connect, caplog, capsys):
         caplog.set_level(logging.NOTSET, "chatty")
         opened.submit(talk, "b").result(WAIT_S)
         heard = wait_for(capsys, "end b")
-    said = ["INFO:library:info-a", "DEBUG:chatty.part:debug-a", "INFO:chatty.part:info-a", "end a", "end b"]
-    assert heard.splitlines() == [f"talk | {line}" for line in said]
+    assert heard.splitlines() == ["talk | end a", "talk | end b"]
+    records = [(record.name, record.message) for record in caplog.records if record.funcName == "talk"]
+    assert records == [("library", "info-a"), ("chatty.part", "debug-a"), ("chatty.part", "info-a")]
 
 
 @pytest.mark.slow

@@ -155,6 +155,8 @@ def add_graph(
     futures: dict[Hashable, Future[Any]] = {}
     held: list[Future[Any]] = []
     builder = job.builder
+    builder.guard.order_by(plan.graph)
+    builder.snapshots.is_attended = job.is_graph and not builder.is_detached
     batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
     with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(plan.graph) as works:

@@ -6,6 +6,7 @@ updates applied by the thread of the session.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
@@ -21,11 +22,11 @@ from swarm.client.jobs.task_errors import error_of, unsaved_error
 from swarm.client.progress import is_wanted
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
-from swarm.core.errors import DecodeError, SwarmError, TaskCancelled, TaskError
+from swarm.core.errors import DecodeError, SwarmError, TaskCancelled, TaskError, TaskFailed
 from swarm.core.ids import JobId, short
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
-from swarm.wire.live import TEXT_STREAM_MAX
+from swarm.wire.live import STREAM_SCRIPT, TEXT_STREAM_MAX
 from swarm.wire.messages import AUXILIARY, sending_reason
 
 if TYPE_CHECKING:
@@ -182,7 +183,8 @@ class ClientJob(FutureSource):
         self.is_awaited = self.is_graph = self.is_named = False
         self.wants_progress = not meta.get("session") and is_wanted()
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
-        self.builder.snapshots.with_log_levels = owner.shows_output
+        self.builder.snapshots.shows_output = owner.shows_output
+        self.builder.snapshots.is_attended = meta.get("session") is not False and "owner" not in meta
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}
         self.state = "waiting"
         self.counts = (0, 0, 0, 0)
@@ -386,9 +388,12 @@ class ClientJob(FutureSource):
         """Do :meth:`on_update` without waiting for files."""
         if not self.is_quiet():
             self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
+        numbers = [number for number in counts if isinstance(number, int)]
+        task_count = self.builder.task_count()
+        if sum(numbers[1:3]) >= self.builder.run_count and not self.is_graph:
+            self.builder.guard.forget(task_count)
         for row in completions:
             self._on_completion(row)
-        numbers = [number for number in counts if isinstance(number, int)]
         if len(numbers) < 4:
             raise DecodeError("the counts of a job are four numbers")
         self.counts = (numbers[0], numbers[1], numbers[2], numbers[3])
@@ -436,7 +441,7 @@ class ClientJob(FutureSource):
             if not isinstance(row, list) or len(row) < 5 or not isinstance(row[4], bytes):
                 raise DecodeError("output is [task, attempt, stream, offset, data]")
             task, attempt, stream, offset = [number if isinstance(number, int) else 0 for number in row[:4]]
-            if stream > TEXT_STREAM_MAX:
+            if stream > TEXT_STREAM_MAX and stream != STREAM_SCRIPT:
                 self.news.take(task, attempt, stream, row[4])
                 continue
             if stream == 1 and self.on_stdout is not None:
@@ -444,9 +449,27 @@ class ClientJob(FutureSource):
                 continue
             node = row[5] if len(row) > 5 and isinstance(row[5], bytes) else b""
             fresh = self._printed.setdefault((task, attempt, stream, node), Printed()).take(offset, row[4])
-            if fresh:
+            if fresh and stream == STREAM_SCRIPT:
+                self._on_told(task, node, row[4])
+            elif fresh:
                 for callback in self.on_output:
                     callback(task, attempt, stream, fresh)
+
+    def _on_told(self, task: int, node: bytes, data: bytes) -> None:
+        """Take a row for this program, and end the job if it shows that results cannot be right."""
+        try:
+            reason = self.builder.guard.take(task, data)
+        except Exception as cause:  # a filter or a handler of the program's has raised it
+            reason = (
+                f"the program could not take a log record or a report of {self.task_name(task)!r}: {cause!r}"
+            )
+        if reason and not self.is_finished():
+            error = TaskFailed(reason, self.task_name(task), self._owner.node_name(node))
+            self.fail_task(task, error)
+            self.fail_with(error)
+            with contextlib.suppress(SwarmError):
+                self.mesh.engine.session.call("cancel", {"job": self.job}, lambda _answer: None)
+            self._owner.wake()
 
     def end(self, error: SwarmError) -> None:
         """Settle every future that is left with an error; no task can be added any more."""

@@ -29,16 +29,18 @@ VARIABLES: Final = ""
 
 @final
 class GraphPickling:
-    """The `ReusableGraph` of one job.
-
-    Attributes:
-        digests: by name, of the modules that its functions may import while they run. One counts only for
-            the tasks that do (`TaskRecord.imported`). `VARIABLES` has that of all modules' variables.
-    """
+    """The `ReusableGraph` of one job."""
 
     def __init__(self) -> None:
-        self.digests: Final = {VARIABLES: _digest_of_variables()}
         self._variables_in = functools.cache(_late_variables)
+
+    @functools.cached_property
+    def digests(self) -> dict[str, str]:
+        """By name, of the modules that its functions may import while they run.
+
+        One counts only for the tasks that do (`TaskRecord.imported`). `VARIABLES` has that of all variables.
+        """
+        return {VARIABLES: _digest_of_variables()}
 
     @contextlib.contextmanager
     def active(self) -> Iterator[None]:

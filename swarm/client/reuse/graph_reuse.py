@@ -36,7 +36,7 @@ from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.reuse.reports import print_plan, reuse_line
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
-from swarm.core.errors import SwarmError
+from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
@@ -159,7 +159,7 @@ class GraphReuse:
         If an earlier attempt of the script has submitted an equal graph, the job becomes that one instead.
 
         Raises:
-            GraphError: a name in `rerun` matches no task.
+            GraphError: a name in `rerun` matches no task, or a reused task changes what another one reads.
             SystemExit: the script was submitted with ``--dry-run``.
             SwarmError: the mesh is out of reach.
         """
@@ -230,6 +230,9 @@ class GraphReuse:
             needed = plan.settle(stored.has)
         if self._updated is not None:
             self._updated.refuse_second_change({specs[task].name for task in plan.open})
+        for task, report in plan.reports():
+            if why := job.builder.guard.take(task, report):
+                raise GraphError(why)
         if self._is_dry:
             print_plan(plan, specs)
         elif not self._offer(plan):

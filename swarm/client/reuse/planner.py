@@ -124,6 +124,11 @@ class Plan:
             if len(self._offers) == count:
                 return {index: self._offers[index].run.task.outputs for index in needed & self._offers.keys()}
 
+    def reports(self) -> list[tuple[int, bytes]]:
+        """Return the offered tasks that have changed the script's state, each with `TaskRecord.report`."""
+        records = {index: offer.run.task.record for index, offer in self._offers.items()}
+        return [(index, record.report) for index, record in records.items() if record and record.report]
+
     def take_offers(self) -> list[Completion]:
         """Return the successes for the leader. No later graph gets their runs."""
         completions = []

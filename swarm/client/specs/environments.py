@@ -62,6 +62,7 @@ from swarm.exec.ipc.variables import (
     NO_WORKSPACE_VARIABLE,
     NODE_VARIABLE,
     PASSES_FILES_VARIABLE,
+    PROGRAM_VARIABLE,
     RECORDS_VARIABLE,
 )
 from swarm.packages import catalog
@@ -87,6 +88,7 @@ KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_
 SIZE_MAX: Final = 256 * 1024 * 1024
 """Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
 
+_PROGRAM: Final = os.urandom(8).hex()
 _FOUND_VARIABLE: Final = "SWARM_FOUND_MODULES"
 """How many of the last modules of an environment were not asked for."""
 _UNASKED_SIZE_MAX: Final = 100_000_000
@@ -642,6 +644,11 @@ class JobEnvironments:
         if own.workspace or own.working_dir or NO_WORKSPACE_VARIABLE in own.variables:
             return environment
         return with_workspace_of(source, environment, self)
+
+    def of_this_program(self, environment: bytes) -> bytes:
+        """Return an environment that shares no executor with the tasks of another program."""
+        program = os.environ.get(PROGRAM_VARIABLE, "" if entered_folder() else _PROGRAM)
+        return with_variables(environment, {PROGRAM_VARIABLE: program}, self) if program else environment
 
     def placed(self, environment: bytes) -> bytes:
         """Return an environment as the mesh gets it."""

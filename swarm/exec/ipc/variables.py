@@ -41,6 +41,9 @@ HASH_SEED_VARIABLE: Final = "SWARM_HASH_SEED"
 POOL_VARIABLE: Final = "SWARM_POOL"
 """In the environment of a pool's batches: tells apart those that must not share an executor."""
 
+PROGRAM_VARIABLE: Final = "SWARM_PROGRAM"
+"""In the environment of a program's functions: keeps them from what another has left in an executor."""
+
 NO_WORKSPACE_VARIABLE: Final = "SWARM_NO_WORKSPACE"
 """Marks the environment of calls that are to do without the workspace of their session."""
 IN_PLACE_VARIABLE: Final = "SWARM_IN_PLACE"

@@ -50,7 +50,7 @@ from swarm.wire.executor_frames import (
     ExecutorFrameReader,
     pack_executor_frame,
 )
-from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
+from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS, STREAM_SCRIPT
 from swarm.wire.messages import KIND_PROCESS, KIND_PROGRAM, KIND_SCRIPT
 
 _FRAME_SIZES: Final = {
@@ -424,7 +424,7 @@ class ExecutorLink:
                     self._flooded = 0
                 if frame[1] == self._tail_of:
                     self._tail = b""
-            elif kind == OUTPUT and frame[2] not in (STREAM_PROGRESS, STREAM_ITEMS):
+            elif kind == OUTPUT and frame[2] not in (STREAM_PROGRESS, STREAM_ITEMS, STREAM_SCRIPT):
                 self._remember(frame[1], frame[3])
             elif kind == GRACE:
                 self.has_told_grace = True

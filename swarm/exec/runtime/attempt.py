@@ -46,6 +46,7 @@ class Attempt:
         signature: None unless the work is signed.
         digest_key: for `OutputWriter`.
         was_asked: whether a call has done what no other call of its range may do, such as `this_task()`.
+        report: the pickle of its last call's `Report`, b"" for none.
         saving: the state of its checkpoints, from the first use.
         staged: the paths that a call has returned as results.
         step: the order that its payload has ended with, if any.
@@ -58,6 +59,7 @@ class Attempt:
 
     # Few attempts change these, and tiny tasks would pay for setting them.
     was_asked = False
+    report = b""
     saving: Saving | None = None
     staged: tuple[Path, ...] = ()
     step: StepOrder | None = None

@@ -14,6 +14,7 @@ import tempfile
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from types import AsyncGeneratorType, CoroutineType
 from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
@@ -22,23 +23,32 @@ from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
-from swarm.exec.runtime.calls.log_levels import set_levels
+from swarm.exec.runtime.calls.task_state import TaskState
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes, wrong
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
 from swarm.exec.runtime.data.indexed_output import Encoded, encode_path, encode_records, write_indexed
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
-from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable, wrong_result
+from swarm.exec.runtime.failures import (
+    MESSAGE_SIZE_MAX,
+    AttemptFailed,
+    failure_of,
+    node_failure,
+    sendable,
+    wrong_result,
+)
 from swarm.exec.runtime.folders.task_folder import CallFolder
 from swarm.exec.runtime.resolve_result import FOLDED, TellItem, unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.teller import Teller
 from swarm.serialization.buffers import Piece
+from swarm.serialization.iterators import AS_ARGUMENT, Items
 from swarm.serialization.labels import Labelled, in_order
 from swarm.serialization.modules.leading_imports import SIZE_MAX, LeadingImports
 from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
+from swarm.state.generators import may_have_generator
 from swarm.wire.facts import Failure, Output, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
@@ -80,7 +90,7 @@ class PythonRunner:
         self._functions = functions
         self._store = store
         self._job = "."  # with which the stems of the last task's job begin
-        self._log_levels: dict[str, int] | None = None
+        self._state = TaskState(teller, functions)
         self._is_forked = self._is_with_caller = False
         os.register_at_fork(after_in_child=self._on_forked)
         task_umask[0] = own_umask()
@@ -124,6 +134,8 @@ class PythonRunner:
                     _Sliced(name, payload, OutputWriter(self._store, stem)) if payload[-1:] < b"\2" else None
                 )
                 result = self._call(loaded, payload, given, name, output_count, sliced)
+                if self._state.is_of_user:
+                    self._state.after_call(attempt)
                 if settle is not None:
                     settle(None)
                 if sliced is None:
@@ -138,8 +150,7 @@ class PythonRunner:
         finally:
             left = folder.leave()
         if left and not has_staged:  # who stages a file knows what becomes of the others
-            call = loaded.call
-            self._report_lost_file(call.function if isinstance(call, Labelled) else call, name, left)
+            self._report_lost_file(loaded.function, name, left)
         return outputs
 
     def _on_forked(self) -> None:
@@ -148,9 +159,10 @@ class PythonRunner:
     def _enter_job(self, job: str) -> None:
         self._functions.enter(job)
         self._job = f"{job}."
-        self._log_levels = None
 
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
+        if self._state.drawn:
+            self._state.undo_draws()
         try:
             loaded = self._functions.load(function)
             self._is_with_caller = bool(loaded.folder)
@@ -161,9 +173,12 @@ class PythonRunner:
         except BaseException as error:
             prefix = f"the function of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
-        if loaded.log_levels != self._log_levels:
-            set_levels(loaded.log_levels)
-            self._log_levels = loaded.log_levels
+        if loaded.is_new or loaded.state != self._state.data:
+            try:
+                self._state.enter(loaded)
+            except Exception as error:  # such as a locale that is not installed here
+                why = f"the settings of the program cannot be made here: {error!r}"
+                raise AttemptFailed(node_failure(sendable(why))) from None
         if loaded.is_new:
             loaded.is_new = False
             self._on_loaded()
@@ -178,18 +193,22 @@ class PythonRunner:
         output_count: int,
         sliced: _Sliced | None,
     ) -> Any:
+        is_of_user = self._state.is_of_user
         try:
-            args, kwargs = pickle.loads(payload) if given is None else given.load_all(payload)
+            args, kwargs = pickle.loads(payload) if given is None else given.load_all(payload, is_of_user)
         except AttemptFailed:
             raise
         except BaseException as error:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+        if is_of_user:
+            has_generator = given is not None and (given.inputs or may_have_generator(payload))
+            self._state.before_call(loaded, (args, kwargs) if has_generator else None)
         self._functions.before_call()
         try:
             result = loaded.call(*args, **kwargs)
             if type(result) in FOLDED:
-                result = unfold(result, name, self.tell_item if output_count == 1 and not sliced else None)
+                result = self._unfolded(result, loaded, name, output_count == 1 and not sliced)
             # What is made one by one may still need the files among the arguments.
             if sliced is not None and not self._is_forked:
                 result = sliced.write(result)
@@ -209,6 +228,13 @@ class PythonRunner:
         if given is not None and given.files is not None:
             given.check_unchanged(name)
             given.close_files()
+        return result
+
+    def _unfolded(self, folded: object, loaded: LoadedFunction, name: str, is_one_output: bool) -> Any:
+        result = unfold(folded, name, self.tell_item if is_one_output else None)
+        is_plain = is_one_output and self._state.is_of_user and loaded.function is loaded.call
+        if is_plain and type(folded) is not CoroutineType:
+            return Items(result, type(folded) is AsyncGeneratorType)
         return result
 
     def _failure_of(self, error: BaseException) -> Failure:
@@ -285,10 +311,10 @@ class _Arguments:
             it may have been sent while they had other values.
     """
 
-    __slots__ = ("_folder", "_function", "_inputs", "files", "namespaces")
+    __slots__ = ("_folder", "_function", "files", "inputs", "namespaces")
 
     def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
-        self._inputs = inputs
+        self.inputs = inputs
         self._function = function
         self.namespaces = Namespaces(function.namespaces)
         self.files: InputFiles | None = None
@@ -299,10 +325,14 @@ class _Arguments:
         self.close_files()
         self.namespaces.remove_added()
 
-    def load_all(self, payload: bytes) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    def load_all(self, payload: bytes, is_of_user: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return (args, kwargs); raises whatever their unpickling raises."""
-        with self.namespaces:
-            return load_call(payload, self._load if self._inputs or self._function.parts else None)
+        token = AS_ARGUMENT.set(is_of_user)
+        try:
+            with self.namespaces:
+                return load_call(payload, self._load if self.inputs or self._function.parts else None)
+        finally:
+            AS_ARGUMENT.reset(token)
 
     def close_files(self) -> None:
         """Remove the files among the arguments."""
@@ -314,18 +344,18 @@ class _Arguments:
         if isinstance(which, int):
             if which < 0:
                 return part_of(self._function.parts, which)
-            given = self._inputs[which]
+            given = self.inputs[which]
             small = given.encoding == ENCODING_PICKLE and given.data  # a task may have thousands of these
             return pickle.loads(small) if small else given.load()
         if len(which) == 3:
-            return GroupValues(self._inputs[which[0] : which[0] + which[1]], self._load_member)
+            return GroupValues(self.inputs[which[0] : which[0] + which[1]], self._load_member)
         index, is_writable = which
-        if is_writable is None and is_plain_bytes(self._inputs[index]):
-            return self._inputs[index].data
+        if is_writable is None and is_plain_bytes(self.inputs[index]):
+            return self.inputs[index].data
         if self.files is None:
             self._folder = contextlib.ExitStack()
             folder = tempfile.TemporaryDirectory(prefix="inputs-", ignore_cleanup_errors=True)
-            self.files = InputFiles(self._inputs, Path(self._folder.enter_context(folder)))
+            self.files = InputFiles(self.inputs, Path(self._folder.enter_context(folder)))
             self._folder.callback(self.files.close)
         return self.files.put(index, f"{'copy' if is_writable else 'input'}-{index}", bool(is_writable))
 

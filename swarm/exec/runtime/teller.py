@@ -14,6 +14,7 @@ from swarm.wire.executor_frames import (
     GRACE,
     HIBERNATE,
     OUTPUT,
+    PRINTED_SIZE_MAX,
     pack_executor_frame,
 )
 from swarm.wire.live import (
@@ -22,6 +23,7 @@ from swarm.wire.live import (
     STREAM_ITEMS,
     STREAM_NOTES,
     STREAM_PROGRESS,
+    STREAM_SCRIPT,
     pack_item,
     pack_progress,
 )
@@ -54,6 +56,7 @@ class Teller:
         self._noted_bytes = 0
         self._outbox = outbox
         self._pid = os.getpid()
+        self._told_script = (0, 0)  # an attempt, and its bytes
         self._beside = 0
         self._waiting = b""
         self._told_at = 0.0
@@ -82,6 +85,19 @@ class Teller:
         self.notes.append(text)
         self._put(STREAM_NOTES, data)
         self._outbox.flush_within(OUTPUT_DELAY_S)
+
+    def tell_script(self, data: bytes, is_optional: bool = False) -> bool:
+        """Send a row of `STREAM_SCRIPT`, and return whether that was possible."""
+        handle, size = self._told_script
+        size = len(data) + (size if handle == self._outbox.handle else 0)
+        if not self.is_own() or (
+            is_optional and (len(data) > PIECE_SIZE_MAX or size > PRINTED_SIZE_MAX // 2)
+        ):
+            return False
+        self._told_script = self._outbox.handle, size
+        self._put(STREAM_SCRIPT, data)
+        self._outbox.flush_within(OUTPUT_DELAY_S)
+        return True
 
     def flush_output(self) -> int:
         """Do what `progress_reporting.flush_output` says."""

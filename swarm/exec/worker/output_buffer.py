@@ -12,7 +12,13 @@ from typing import Final, final
 from swarm.core.ids import NO_BALLOT, Ballot
 from swarm.exec.worker.output_quota import TextRoom
 from swarm.exec.worker.states import Run
-from swarm.wire.live import PROGRESS_SIZE_MAX, STREAM_PROGRESS, STREAMS_MAX, TEXT_STREAM_MAX
+from swarm.wire.live import (
+    PROGRESS_SIZE_MAX,
+    STREAM_JOB_PROGRESS,
+    STREAM_PROGRESS,
+    STREAMS_MAX,
+    TEXT_STREAM_MAX,
+)
 
 CUT: Final = b"swarm: too much output: what this task prints next is left out, for up to a minute\n"
 ROWS_MAX: Final = 4096
@@ -51,7 +57,7 @@ class PrintedRows:
                 short line.
             now: in seconds.
         """
-        if not 1 <= stream <= STREAMS_MAX:
+        if not 1 <= stream <= STREAMS_MAX or stream == STREAM_JOB_PROGRESS:
             return 0
         if not run.printed_bytes:
             run.printed_bytes = [0] * (STREAMS_MAX + 1)

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from swarm.pools.acceptance.global_watch import program_modules
+from swarm.state.global_watch import program_modules
 
 _VARIABLE: Final = "SWARM_POOL_READS_PIDS"
 _LOOKUP: Final = re.compile(

@@ -11,14 +11,15 @@ import threading
 from collections.abc import Iterable
 from typing import Any, Final, final
 
-from swarm.pools.acceptance.global_uses import (
+from swarm.state.global_uses import (
     Reach,
     aliases_of,
     definitions_in,
     own_modules,
     possible_readers,
 )
-from swarm.pools.acceptance.global_watch import Changes, Variable
+from swarm.state.global_watch import Changes, Variable
+from swarm.state.slots import shown
 
 
 @final
@@ -120,7 +121,7 @@ class SharedGlobals:
         for variable in sorted(variables):
             aliases, is_loaded = aliases_of(variable, modules), self._changes[changer][variable]
             if any([reader.depends_on(one, is_loaded, own) for one in aliases]):
-                return ".".join(filter(None, variable)).removeprefix("__main__.")
+                return shown(variable)
         return ""
 
     def _reach(self, function: str) -> Reach:

@@ -21,8 +21,8 @@ from swarm.pools.calls import NeedsClient
 from swarm.pools.early.hints import checksum
 from swarm.pools.options import is_submitted, options
 from swarm.pools.recording.store import home_folder, save_cached
-from swarm.pools.snapshot.libraries import object_graph
 from swarm.pools.summary import account
+from swarm.state import object_graph
 
 if TYPE_CHECKING:
     from swarm.adapter.files import Workspace

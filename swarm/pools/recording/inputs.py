@@ -6,11 +6,11 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping
 from typing import Any, Final, final
 
-from swarm.pools.acceptance.global_uses import Reach, definitions_in, own_modules
 from swarm.pools.core.estimates import Mean
 from swarm.pools.core.state import Piece
 from swarm.pools.recording.sizes import object_sizes
 from swarm.pools.usage import Usage
+from swarm.state.global_uses import Reach, definitions_in, own_modules
 
 _UNNAMED_MIN_BYTES: Final = 1_000_000
 _INPUTS_MAX: Final = 4096

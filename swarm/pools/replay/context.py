@@ -11,8 +11,8 @@ from swarm.adapter.workers import Image, ImageWriter, Name, own_modules
 from swarm.pools.sharing import CACHED_FUNCTION
 from swarm.pools.snapshot.layers import LayerWriter
 from swarm.pools.snapshot.libraries.changes import find
-from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
-from swarm.pools.worker.generators import is_shared_generator
+from swarm.state.generators import is_shared_generator
+from swarm.state.object_graph import STATE, package_of
 
 if TYPE_CHECKING:
     from swarm.adapter.traces import NodeFile

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 import io
 import logging
 import os
-import re
 import sys
-import warnings
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from swarm.adapter.workers import own_umask, use_windows_text, windows_encoding
-from swarm.pools.snapshot.loggers import LoggerState, logger_states
+from swarm.state.loggers import LoggerState, logger_states
+from swarm.state.settings import Filter, read_filters
 
 
 class ProcessState(NamedTuple):
@@ -23,7 +21,6 @@ class ProcessState(NamedTuple):
         folder: the current directory.
         loggers: by name.
         log_threshold: the argument of `logging.disable`.
-        filters: the arguments of `warnings.filterwarnings`, with the category as module and name.
         windows_streams: on Windows, the encoding and error handler of standard output and error.
     """
 
@@ -33,7 +30,7 @@ class ProcessState(NamedTuple):
     recursion_limit: int
     digits_max: int
     loggers: dict[str, LoggerState]
-    filters: list[tuple[Any, str, tuple[str, str], str]]
+    filters: list[Filter]
     umask: int | None = None
     minor: int = sys.version_info.minor
     log_threshold: int = 0
@@ -52,14 +49,7 @@ def current_state(is_inherited: bool) -> ProcessState:
     if not is_inherited:
         return state
     state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)
-    filters: Any = warnings.filters
-    for action, text, kind, module, _ in filters:
-        state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
-    return state._replace(recursion_limit=sys.getrecursionlimit())
-
-
-def _pattern(given: re.Pattern[str] | str | None) -> str:
-    return given.pattern if isinstance(given, re.Pattern) else given or ""
+    return state._replace(recursion_limit=sys.getrecursionlimit(), filters=read_filters())
 
 
 def enter_state(state: ProcessState, root: str) -> None:
@@ -79,12 +69,3 @@ def apply_streams(state: ProcessState) -> None:
     for stream, (encoding, errors) in zip((sys.stdout, sys.stderr), state.windows_streams, strict=False):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(encoding=encoding, errors=errors, newline="\r\n")
-
-
-def apply_filters(state: ProcessState) -> None:
-    """Apply the filters of the warnings whose modules are loaded by now, each once."""
-    for entry in state.filters[:]:
-        action, text, (home, kind), module = entry
-        with contextlib.suppress(KeyError, AttributeError):
-            warnings.filterwarnings(action, text, getattr(sys.modules[home], kind), module)
-            state.filters.remove(entry)

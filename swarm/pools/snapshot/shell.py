@@ -8,11 +8,7 @@ import sys
 from typing import Any
 
 from swarm.pools.calls import NeedsClient
-
-
-def current_shell() -> Any:
-    """Return the running `InteractiveShell`, or None."""
-    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+from swarm.state.cells import current_shell
 
 
 def is_kernel() -> bool:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import random
 import sys
 from collections.abc import Sequence
 from types import FunctionType, ModuleType
@@ -15,6 +14,7 @@ from typing import Any, NamedTuple
 
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient
+from swarm.state.generators import is_generator, restart
 
 
 class Unseeded(NamedTuple):
@@ -25,10 +25,7 @@ class Unseeded(NamedTuple):
     def apply(self) -> None:
         """Seed them from the system."""
         for one in self.generators:
-            if hasattr(one, "bit_generator"):
-                one.bit_generator.state = type(one.bit_generator)().state
-            else:
-                one.seed()
+            restart(one, None)
 
 
 def digests_of(names: Sequence[Name]) -> list[str]:
@@ -46,7 +43,7 @@ def unseeded_among(names: Sequence[Name], others: Sequence[str]) -> Unseeded:
     generators = []
     for name, own, other in zip(names, digests_of(names), others, strict=True):
         if own and own != other:
-            if _is_generator(value := _value_of(name)):
+            if is_generator(value := _value_of(name)):
                 generators.append(value)
             elif other:
                 raise NeedsClient(f"each worker gives {name[1]!r} another value; set it in the initializer")
@@ -65,8 +62,3 @@ def data_of(value: Any) -> Any:
         members = vars(value).items()
         return {name: one for name, one in members if name[0] != "_" and not hasattr(one, "__get__")}
     return None if isinstance(value, ModuleType) else value
-
-
-def _is_generator(value: object) -> bool:
-    numpy = sys.modules.get("numpy.random")
-    return isinstance(value, (random.Random, numpy.Generator, numpy.RandomState) if numpy else random.Random)

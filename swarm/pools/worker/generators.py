@@ -8,18 +8,13 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, cast, final
 
-_NUMPY: Final = "numpy.random"
+from swarm.state.generators import NUMPY, state_of
+
 _READERS: Final[dict[str, Callable[[Any], object]]] = {
     "random": lambda module: module.getstate(),
-    _NUMPY: lambda module: _plain(module.get_state(legacy=False)),
+    NUMPY: lambda module: state_of(module.shuffle.__self__),
     "torch": lambda module: module.get_rng_state().tolist(),
 }
-
-
-def _plain(state: Any) -> object:
-    if isinstance(state, dict):
-        return [_plain(one) for one in state.values()]
-    return state.tobytes() if hasattr(state, "tobytes") else state
 
 
 def _states() -> dict[str, object]:
@@ -28,12 +23,6 @@ def _states() -> dict[str, object]:
         with contextlib.suppress(KeyError, AttributeError):
             states[name] = read(sys.modules[name])
     return states
-
-
-def is_shared_generator(item: object) -> bool:
-    """Return whether something is the generator behind the functions of `random` or `numpy.random`."""
-    functions = [getattr(sys.modules.get(name), "random", None) for name in ("random", _NUMPY)]
-    return any([getattr(one, "__self__", None) is item for one in functions])
 
 
 @final
@@ -50,23 +39,23 @@ class Generators:
         before, self._last = self._last, _states()
         names = {name for name, state in self._last.items() if state != before.get(name)}
         with contextlib.suppress(KeyError, AttributeError):  # importing it is not seeding it
-            if _NUMPY not in before and sys.modules[_NUMPY].get_bit_generator().seed_seq is not None:
-                names.discard(_NUMPY)
+            if NUMPY not in before and sys.modules[NUMPY].get_bit_generator().seed_seq is not None:
+                names.discard(NUMPY)
         return names
 
     def begin_calls(self, given: set[str]) -> None:
         """Come between the setup and the calls; the program has sent generators of the `given` packages."""
         self._seeded |= self.touched() | {name for name in _READERS if name.partition(".")[0] in given}
         self._is_reseeded = False
-        if _NUMPY in self._seeded:
+        if NUMPY in self._seeded:
             with contextlib.suppress(KeyError, AttributeError):  # then all its draws count as repeatable
-                self._watch_seeding(sys.modules[_NUMPY])
+                self._watch_seeding(sys.modules[NUMPY])
 
     def could_repeat(self, is_setup: bool) -> bool:
         """Return whether the calls have drawn from a seeded one; `is_setup` if they have changed globals."""
         touched = self.touched()
         self._seeded |= touched if is_setup else set()
-        return bool((touched & self._seeded) - ({_NUMPY} if self._is_reseeded else set()))
+        return bool((touched & self._seeded) - ({NUMPY} if self._is_reseeded else set()))
 
     def _watch_seeding(self, module: Any) -> None:
         """Tell `seed` from a draw. A fork inherits NumPy's state, so most programs count as seeded."""
@@ -76,7 +65,7 @@ class Generators:
             module.set_state(state)
 
     def _on_seed(self) -> None:
-        self._is_reseeded = self._is_reseeded or _READERS[_NUMPY](sys.modules[_NUMPY]) == self._last[_NUMPY]
+        self._is_reseeded = self._is_reseeded or _READERS[NUMPY](sys.modules[NUMPY]) == self._last[NUMPY]
 
 
 @functools.cache

@@ -19,9 +19,9 @@ from typing import Any, Final, final
 
 from swarm.adapter.confinement import inodes_of
 from swarm.adapter.workers import files_open_to_write
-from swarm.pools.acceptance.global_uses import definitions_in
 from swarm.pools.calls import NeedsClient
-from swarm.pools.snapshot.loggers import all_loggers
+from swarm.state.global_uses import definitions_in
+from swarm.state.loggers import all_loggers
 
 _WAITS: Final = frozenset(
     [

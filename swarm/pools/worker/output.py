@@ -14,22 +14,19 @@ from collections.abc import Iterator
 from typing import Any, Final, TypeAlias, final
 
 from swarm.adapter.workers import paths_for_client
-from swarm.pools.snapshot.loggers import PLAIN, Proxies
+from swarm.state.loggers import HANDLER, Proxies, handle_record
 
 Output: TypeAlias = list[tuple[int, Any]]
 """Bytes for the descriptor 1 or 2, or 0 and the fields of a log record."""
-_HANDLER: Final = "swarm_handler"
-"""The field with the logger and the position of the handler that a record has reached."""
 
 
 @final
-class Capture(logging.Handler):
+class Capture:
     """Collects the output of this process and its children."""
 
     def __init__(self) -> None:
         import fcntl  # a Windows client has none
 
-        super().__init__()
         self._files = {number: tempfile.TemporaryFile("w+b", 0) for number in (1, 2)}  # noqa: SIM115 - they last
         for file in self._files.values():  # /dev/stdout has an offset of its own
             fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
@@ -71,23 +68,11 @@ class Capture(logging.Handler):
             self._collect()
             return len(self._output)
 
-    def _forward(self, record: logging.LogRecord, handler: tuple[str, int]) -> None:
+    def _forward(self, fields: dict[str, Any]) -> None:
         """Keep a record for one of the program's own handlers."""
-        try:
-            self.format(record)
-        except Exception:
-            self.handleError(record)
-            return
-        fields = {**vars(record), "msg": record.message, "args": None, "exc_info": None}
         with self._collecting:
             self._collect()
-            self._output.append(
-                (
-                    0,
-                    {key: one if type(one) in PLAIN else str(one) for key, one in fields.items()}
-                    | {_HANDLER: handler},
-                )
-            )
+            self._output.append((0, fields))
 
     def _collect(self) -> None:
         for number, file in self._files.items():
@@ -99,7 +84,7 @@ class Capture(logging.Handler):
 
 def has_handlers(output: Output, handlers: dict[str, list[logging.Handler]]) -> bool:
     """Return whether all records are for some handlers. A spawned worker may have others than the program."""
-    places = [content[_HANDLER] for number, content in output if not number]
+    places = [content[HANDLER] for number, content in output if not number]
     return all([at < len(handlers.get(name, ())) for name, at in places])
 
 
@@ -117,7 +102,4 @@ def show(output: Output, redirected: dict[int, Any], handlers: dict[str, list[lo
             with contextlib.suppress(OSError), open(number, "wb", closefd=False) as stream:
                 stream.write(content)
         else:
-            name, at = vars(record := logging.makeLogRecord(content)).pop(_HANDLER)
-            for handler in handlers.get(name, [])[at : at + 1]:
-                if logging.getLogger(record.name).filter(record):
-                    handler.handle(record)
+            handle_record(content, lambda name: handlers.get(name, []))

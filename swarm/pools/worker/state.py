@@ -11,9 +11,9 @@ from typing import Any, Final, final
 
 from swarm.adapter.workers import later_modules, shared_lookups
 from swarm.pools.acceptance.audit import other_threads
-from swarm.pools.acceptance.global_watch import closure_of, unbound
 from swarm.pools.calls import NeedsRerun
 from swarm.pools.sharing import digest_of
+from swarm.state.global_watch import closure_of, unbound
 
 _COMPARED_BYTES: Final = 1024 * 1024
 """Larger globals count as changed, since comparing them would slow each batch."""

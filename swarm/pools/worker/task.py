@@ -20,13 +20,12 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter import confinement, workers
 from swarm.adapter.traces import MISSING, judge
-from swarm.pools.acceptance.global_watch import Changes, GlobalWatch, with_spawned_script
 from swarm.pools.calls import Conflict, NeedsClient, NeedsRerun, UnfitNode, run_calls, run_until
 from swarm.pools.core.scheduler import AGAIN, CHANGED, CONFLICT, NEEDS_CLIENT, RAISED, UNFIT_NODE
 from swarm.pools.sharing import digest_of
 from swarm.pools.snapshot.inspection import Inspector
 from swarm.pools.snapshot.libraries.settings import Settings
-from swarm.pools.snapshot.process_state import apply_filters, apply_streams, enter_state
+from swarm.pools.snapshot.process_state import apply_streams, enter_state
 from swarm.pools.snapshot.worker_values import Unseeded
 from swarm.pools.worker.history import History
 from swarm.pools.worker.leftovers import Leftovers
@@ -34,6 +33,8 @@ from swarm.pools.worker.output import Capture, Output
 from swarm.pools.worker.state import PackageWatch, globals_digest
 from swarm.pools.worker.summation import match_sum
 from swarm.pools.worker.transaction import Transaction
+from swarm.state.global_watch import Changes, GlobalWatch, with_spawned_script
+from swarm.state.settings import apply_filters
 
 _POOLS_MAX: Final = 2
 """Whose state an executor keeps: it is not told when a pool ends."""
@@ -197,13 +198,13 @@ class _Worker:
         self.is_changed = False
 
     def run(self, order: Order, pieces: list[tuple[Any, ...]], parts: Sequence[bytes]) -> Reply:
-        apply_filters(self._state)
+        apply_filters(self._state.filters)
         for path in () if self.task_count else workers.shared_lookups().paths:
             os.access(path, os.F_OK)  # the client may have what a package has looked for
         if order.budget_s and self._initializers:
             self._initialize()
         first = self._load(pieces[0], parts)
-        apply_filters(self._state)
+        apply_filters(self._state.filters)
         if not order.budget_s:
             return Reply()
         capture, _, _, leftovers = _tools()
@@ -214,7 +215,8 @@ class _Worker:
             self._globals.take_changes(self._modules()[1:])
         reply = self._run_calls(order, pieces, parts, first)
         leftovers.check_process(self._modules())
-        capture.proxies.check()
+        if (logger := capture.proxies.changed_logger()) is not None:
+            raise NeedsClient(f"it changes a handler of the logger {logger!r}; do that before the pool")
         changes = self._globals.take_changes(self._modules()[1:]) if self.is_changed else {}
         return reply._replace(
             setup=self.setup if self.has_initialized else None,

@@ -11,7 +11,7 @@ from typing import Final, final
 from swarm.core.ids import NO_NODE, JobId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.records.job_log import CUT, GONE
-from swarm.wire.live import NO_TASK, STREAM_ITEMS, STREAM_NOTES, STREAM_PROGRESS, is_miss
+from swarm.wire.live import NO_TASK, STREAM_ITEMS, STREAM_NOTES, STREAM_PROGRESS, STREAM_SCRIPT, is_miss
 
 PROGRESS_COUNT_MAX: Final = 10_000
 """Tasks of a job whose progress is known; the one that was first heard of is forgotten first."""
@@ -111,7 +111,7 @@ class JobOutput:
                 del self._progress[next(iter(self._progress))]
             self._progress[task] = row
             return True
-        if row[2] == STREAM_ITEMS:
+        if row[2] in (STREAM_ITEMS, STREAM_SCRIPT):
             return self._items.add(row, size)
         if row[2] == STREAM_NOTES:
             is_new = self._notes.add(row, size)

@@ -21,7 +21,7 @@ from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.lent_calls import is_stub
-from swarm.wire.live import NO_TASK, WAITS_FOR, progress_untrusted
+from swarm.wire.live import NO_TASK, WAITS_FOR, progress_untrusted, rows_for_all
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
 
 SIZABLE_BYTES: Final = 2048
@@ -170,10 +170,13 @@ class Watches:
     def tell_whole(self, job: Job, node: NodeId) -> None:
         """Send the whole state of a job: every kept result and every failure. `tell_owed` sends the rest."""
         self.replays.pop((job.job, node), None)
-        self._continue_replay(_Replay(job), node, True)
         log = self._output.of(job.job)
+        rows: list[object] = [] if log is None else log.all_rows()
+        if reports := rows_for_all(rows):  # first, since one may spoil a result
+            self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, reports]))
+        self._continue_replay(_Replay(job), node, True)
         if log is not None:
-            self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, log.all_rows()]))
+            self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, rows]))
 
     def _continue_replay(self, replay: _Replay, node: NodeId, is_first: bool) -> None:
         job, cursor = replay.job, replay.cursor

@@ -76,6 +76,7 @@ class TaskRecord(NamedTuple):
         of_imports: the names of those `node_files` that only imports or earlier calls' libraries have used.
         read_back: those of `created` that the command of a map has read afterwards.
         wildcards: of such a command, as in `StepRecord`.
+        report: of a function, the pickle of its `swarm.state.script_state.Report` if it has made one.
     """
 
     node: str
@@ -99,6 +100,7 @@ class TaskRecord(NamedTuple):
     of_imports: tuple[str, ...] = ()
     read_back: tuple[str, ...] = ()
     wildcards: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    report: bytes = b""
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""

@@ -200,8 +200,8 @@ assert found["area"] == 12.566 and found["unit"] == "m²" and found["name"] == "
 
 NODE = """
 import pickle, re, sys
-from swarm.serialization.serialize import dump_value, load_call, load_function_and_levels
-load_function = lambda data: load_function_and_levels(data)[0]
+from swarm.serialization.serialize import dump_value, load_call, load_function_and_state
+load_function = lambda data: load_function_and_state(data)[0]
 function, call, other = pickle.load(open(sys.argv[1], "rb"))
 args, kwargs = load_call(call, None)
 data, encoding, sourceless = dump_value((load_function(function)(*args, **kwargs), load_function(other)(7)))

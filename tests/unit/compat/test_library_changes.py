@@ -10,7 +10,7 @@ from types import MappingProxyType
 import pytest
 
 from swarm.pools.snapshot.libraries import changes
-from swarm.pools.snapshot.libraries.object_graph import Graph, label_of
+from swarm.state.object_graph import Graph, label_of
 
 SOURCE = """
 import abc, collections, contextvars, enum, operator, random, threading

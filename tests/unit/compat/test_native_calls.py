@@ -10,7 +10,8 @@ import pytest
 HEAD = """
 import greenlet, yaml
 from swarm.pools.calls import NeedsClient
-from swarm.pools.snapshot.libraries.native_calls import Program
+from swarm.pools.snapshot.libraries.native_calls import native_calls
+from swarm.state.statements import Program
 import sys
 class Settings:
     __module__ = "yaml"
@@ -18,7 +19,7 @@ class Settings:
 yaml.settings = Settings()
 from yaml import settings
 def pool():
-    try: print([one.text.splitlines()[-1] for one in Program().native_calls({"greenlet", "yaml"})])
+    try: print([one.text.splitlines()[-1] for one in native_calls(Program(), {"greenlet", "yaml"})])
     except NeedsClient: print("local")
 """
 NATIVE = "greenlet.settrace(None)"

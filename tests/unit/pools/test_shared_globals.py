@@ -5,8 +5,8 @@ from types import ModuleType
 
 import pytest
 
-from swarm.pools.acceptance.global_watch import GlobalWatch
 from swarm.pools.acceptance.shared_globals import SharedGlobals
+from swarm.state.global_watch import GlobalWatch
 
 HEAD = "import collections, functools, io, logging, random, numpy\n"
 SHARED = [

@@ -48,6 +48,7 @@ from swarm.client.specs.parts import (
     Upload,
     bounded_count,
 )
+from swarm.client.specs.pickling.capture import NO_STATE, Captured
 from swarm.client.specs.pickling.large_calls import dump_arguments
 from swarm.client.specs.pickling.reads import READS, with_reads
 from swarm.client.specs.pickling.shared_objects import may_share
@@ -65,6 +66,7 @@ from swarm.client.specs.tasks import (
     numbered,
     position_of,
 )
+from swarm.client.state.guard import StateGuard
 from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
@@ -72,6 +74,7 @@ from swarm.core.machines import TRACES_TAG
 from swarm.serialization.sent_modules import SENT, SentModules, sending
 from swarm.serialization.serialize import Reference, dump_plain_call, dump_value, no_input, stable_digest
 from swarm.serialization.source.python_needs import stricter_python
+from swarm.state.generators import may_have_generator
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import (
@@ -139,6 +142,7 @@ class JobBuilder:
         found_runs: those of an earlier attempt's tasks that were asked for again, apart from data.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
+        guard: judges what they do to the state of this program.
         standstill: is told which Pythons the job's code needs.
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
@@ -180,6 +184,9 @@ class JobBuilder:
         self.found_runs: Final[list[int]] = []
         self.signer: JobSigner | None = None
         self.snapshots: Final = Snapshots()
+        self.guard: Final = StateGuard(self.nodes, self.task_name)
+        self._state = NO_STATE
+        self._is_exclusive = self._needs_state = False
         self.standstill: Final = Standstill()
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
@@ -394,11 +401,17 @@ class JobBuilder:
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
             args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
         args, kwargs = with_named_passwords(function, args, kwargs)
-        data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
+        data, python, is_constant, has_functions, state = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             args = (function, *args)
             return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
-        call = b"" if self.keys is None else self.keys.of_call(function, data, (args, kwargs, outputs))
+        if state is not self._state or function is not self.guard.last:
+            self._follow_state(function, state)
+        call = (
+            b""
+            if self.keys is None
+            else self.keys.of_call(function, data, (args, kwargs, outputs, *state.counted))
+        )
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
@@ -427,9 +440,20 @@ class JobBuilder:
         if self.following and self.following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
+        self._follow_state(function, state, (args, kwargs) if may_have_generator(payload) else None)
         future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
         self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
         return future
+
+    def _follow_state(self, function: object, state: Captured, arguments: object = None) -> None:
+        """Keep the next task from the executors of other programs, and from nodes that ignore a state."""
+        if state.is_of_user:
+            self.guard.add(self.task_count(), function, arguments)
+        self._state = state
+        needs = (self._is_exclusive or state.is_of_user, self._needs_state or state.is_needed)
+        if needs != (self._is_exclusive, self._needs_state):
+            self._is_exclusive, self._needs_state = needs
+            self.use_environment(self.environment)
 
     def _followed(
         self, options: TaskOptions, function: Data, payload: bytes, inputs: Inputs | None
@@ -944,6 +968,13 @@ class JobBuilder:
             options = changed(options, environment=environment)
         if self.returned is not None and options.validation is None:  # a quorum's runs have other records
             options = changed(options, environment=self.returned.as_step(options.environment))
+        # The steps of a graph have executors of their own in any case.
+        if self._is_exclusive and self.settings and not (self.is_named or options.pin or self.as_step):
+            options = changed(
+                options, environment=self._job_environments().of_this_program(options.environment)
+            )
+        if self._needs_state:
+            options = at_level(options, LEVEL_0_10)
         return self._placed(self._with_catalog(self._with_settings(options)))
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:

@@ -23,7 +23,7 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
 from swarm.exec.ipc.time_zones import RULE_VARIABLE
-from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE, PROGRAM_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import imported
@@ -40,7 +40,7 @@ BROUGHT: Final = bytes(DIGEST_SIZE)
 LABEL_SIZE: Final = DIGEST_SIZE // 2
 _NAMES_MODULE: Final = imported.__module__.encode()
 """Is in each pickle that has something of the project's modules by its name."""
-_OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE)
+_OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE, PROGRAM_VARIABLE)
 """Variables that describe where the script runs."""
 _OF_THE_RELEASE: Final = (PASSES_FILES_VARIABLE, AS_SUBMITTED_VARIABLE)
 """Variables that do not count for a graph of functions; the keys of stored graphs leave them out."""

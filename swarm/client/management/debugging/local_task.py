@@ -125,7 +125,7 @@ class LocalTask:
         serialize.take_as_installed(self._root)  # else modules miss the script's changes
         try:
             with Namespaces() as of_function:
-                whole = serialize.load_function_and_levels(pickled)[0]
+                whole = serialize.load_function_and_state(pickled)[0]
             parts = whole.parts if isinstance(whole, WithParts) else []
             with Namespaces(of_function) as namespaces:
                 self.args, self.kwargs = serialize.load_call(payload, lambda which: self._input(which, parts))

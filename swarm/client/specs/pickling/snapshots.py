@@ -12,6 +12,7 @@ from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.client.specs.parts import Data
+from swarm.client.specs.pickling.capture import NO_STATE, Captured, capture
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Preset, numbered
 from swarm.core.errors import SerializationError
@@ -26,7 +27,7 @@ from swarm.serialization.serialize import (
     function_name,
     function_witness,
     with_folder,
-    with_log_levels,
+    with_state,
 )
 from swarm.wire.messages import ENCODING_PICKLE
 
@@ -44,8 +45,8 @@ _CACHED: Final = type(functools.lru_cache(len))
 _EXTENDED_BYTES_MAX: Final = 64 * 1024
 """A larger function takes no definitions along: it would be pickled again for each call."""
 
-_Setting: TypeAlias = tuple[tuple[tuple[str, int], ...], str, SentModules | None, int]
-"""What the bytes of a function depend on besides itself: levels of loggers, its folder, the sent modules."""
+_Setting: TypeAlias = tuple[Captured, str, SentModules | None, int]
+"""What the bytes of a function depend on besides itself: the script's state, its folder, the sent modules."""
 _folder: Final = ContextVar("folder", default="")
 
 
@@ -57,12 +58,14 @@ class Snapshot(NamedTuple):
         python: which Pythons can load it, "" for all.
         is_constant: nothing in it can be changed in place.
         has_functions: whether, if so, functions that travel by value are in it.
+        state: that of the script, which is behind it in `data`.
     """
 
     data: Data | None
     python: str
     is_constant: bool = False
     has_functions: bool = False
+    state: Captured = NO_STATE
 
 
 class Sharing(NamedTuple):
@@ -172,11 +175,13 @@ class Snapshots:
     """Pickles the functions of one job; safe in any thread.
 
     Attributes:
-        with_log_levels: whether the levels of this program's loggers travel with them.
+        shows_output: whether what tasks print appears here, so that they may print log records too.
+        is_attended: as in `ScriptState`.
     """
 
-    def __init__(self, with_log_levels: bool = False) -> None:
-        self.with_log_levels = with_log_levels
+    def __init__(self, shows_output: bool = False, is_attended: bool = True) -> None:
+        self.shows_output = shows_output
+        self.is_attended = is_attended
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
         self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
@@ -210,15 +215,26 @@ class Snapshots:
         if taken.sharing is None or isinstance(batch, LazyBatch):
             whole, ids = with_parts(_labelled(function, outputs), candidates)
             content, python = dump_function(whole)
-            data = Data(_completed(content, self._setting()), ENCODING_PICKLE, function_name(function))
+            data = Data(
+                _completed(content, self._setting(function)), ENCODING_PICKLE, function_name(function)
+            )
             taken.sharing = Sharing(Snapshot(data, python), whole.parts, ids)
         return taken.sharing
 
-    def _setting(self) -> _Setting:
-        return _log_levels() if self.with_log_levels else (), _folder.get(), SENT.get(), assignments[0]
+    def _setting(self, function: Any) -> _Setting:
+        while type(function) is not FunctionType and (inner := _inside(function)) is not None:
+            function = inner
+        module = str(getattr(function, "__module__", ""))
+        if not module.startswith("swarm."):
+            state = capture(True, self.is_attended)
+        elif self.shows_output and not module.startswith("swarm.pools."):  # which bring a state of their own
+            state = capture(False, False)
+        else:
+            state = NO_STATE
+        return state, _folder.get(), SENT.get(), assignments[0]
 
     def _take(self, function: Callable[..., Any], outputs: tuple[str, ...]) -> Snapshot:
-        setting = self._setting()
+        setting = self._setting(function)
         if type(function) is not FunctionType:
             return self._pickled(function, outputs, setting)
         key, context = id(function.__code__), (outputs, setting, len(sys.modules))
@@ -247,7 +263,7 @@ class Snapshots:
         except ReferenceInside:
             return Snapshot(None, "")
         data = Data(_completed(content, setting), ENCODING_PICKLE, name)
-        snapshot = Snapshot(data, python, content.endswith(_END_OF_NAME))
+        snapshot = Snapshot(data, python, content.endswith(_END_OF_NAME), False, setting[0])
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:
@@ -268,7 +284,7 @@ def running_in(folder: str) -> Iterator[None]:
 
 
 def _completed(content: bytes, setting: _Setting) -> bytes:
-    return with_folder(with_log_levels(content, setting[0]), setting[1])
+    return with_folder(with_state(content, setting[0].data), setting[1])
 
 
 def _is_closure(function: Any) -> bool:
@@ -280,12 +296,9 @@ def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callabl
     return Labelled(function, outputs) if outputs and outputs != numbered(len(outputs)) else function
 
 
-def _log_levels() -> tuple[tuple[str, int], ...]:
-    """Return the loggers that have a level, and that level; the name of the root is ""."""
-    logging = sys.modules.get("logging")
-    if logging is None:
-        return ()
-    loggers = [("", logging.root), *logging.root.manager.loggerDict.copy().items()]
-    return tuple(
-        [(name, logger.level) for name, logger in loggers if getattr(logger, "level", 0) or not name]
-    )
+def _inside(function: object) -> object:
+    """Return the callable in a partial, in `WithParts` or in `Labelled`; None for any other."""
+    if isinstance(function, Labelled):
+        return function.function
+    is_wrapper = isinstance(function, functools.partial) or type(function).__name__ == "WithParts"
+    return getattr(function, "func", None) if is_wrapper else None

@@ -24,10 +24,12 @@ from swarm.exec.worker.function_table import RecentFunctions
 from swarm.serialization import sent_modules
 from swarm.serialization.caching.fingerprint import is_importable, is_outside_script, script_fingerprint
 from swarm.serialization.caching.witness import witness_of
+from swarm.serialization.labels import Labelled
 from swarm.serialization.modules.local_modules import later_modules
 from swarm.serialization.namespaces import Namespaces, put_back
-from swarm.serialization.serialize import load_function_and_levels, split_folder
+from swarm.serialization.serialize import load_function_and_state, split_folder
 from swarm.serialization.shared_parts import WithParts
+from swarm.state.generators import may_have_generator
 
 JOBS_MAX: Final = 3
 """Jobs whose functions stay loaded: an executor is not told when one ends."""
@@ -47,12 +49,14 @@ class LoadedFunction:
     Attributes:
         call: the callable.
         parts: objects in it that arguments may name; see `swarm.serialization.shared_parts`.
-        log_levels: of the submitter's loggers, by name.
+        function: the user's own in that.
+        state: the pickle of its `ScriptState`, b"" for none.
         folder: the submitter's current directory if it runs there, else "".
         namespaces: its modules and classes.
         of_modules: those of its classes that belong to modules which can be imported.
         size: what it counts for in the cache, in bytes.
         is_new: whether it has not been called yet.
+        generators, has_variables, call_count: what `TaskState` has found out about it, and counts.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -60,12 +64,15 @@ class LoadedFunction:
         if self.folder:
             os.chdir(self.folder)  # loading may open files
         with Namespaces() as self.namespaces:
-            whole, self.log_levels = load_function_and_levels(data)
+            whole, self.state = load_function_and_state(data)
         self._assignments = sent_modules.assignments[0]
         self._whole = whole
         self.call: Callable[..., Any] = whole.func if isinstance(whole, WithParts) else whole
         self.parts = whole.parts if isinstance(whole, WithParts) else []
-        self.is_new = True
+        self.function = self.call.function if isinstance(self.call, Labelled) else self.call
+        self.is_new = self.has_variables = True
+        self.generators: dict[Any, Any] | None = None if may_have_generator(data) else {}
+        self.call_count = 0
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self.of_modules = [kind for kind in self._members if is_importable(kind)]
@@ -126,6 +133,7 @@ class FunctionCache:
         self._jobs: OrderedDict[str, JobState] = OrderedDict()
         self._pickles: RecentFunctions[bytes] = RecentFunctions()
         self._collected_at_bytes = memory_in_use()[1]
+        self._modules: tuple[int, list[ModuleType]] = (0, [])  # for a number of all modules
 
     def note(self, function: TaskInput) -> None:
         """Take the function of a frame, whatever becomes of its task: the node sends small ones once."""
@@ -141,6 +149,7 @@ class FunctionCache:
         self.job = self._jobs.setdefault(job, JobState())
         self._jobs.move_to_end(job)
         sys.modules.update(self.job.modules)
+        self._modules = (0, [])
         sent_modules.forget_late_modules()
         if len(self._jobs) > JOBS_MAX:
             self._jobs.popitem(last=False)
@@ -164,6 +173,12 @@ class FunctionCache:
         job.size += loaded.size
         return loaded
 
+    def project_modules(self) -> list[ModuleType]:
+        """Return the modules of the project that the present job has imported."""
+        if self._modules[0] != len(sys.modules):
+            self._modules = len(sys.modules), [sys.modules[name] for name in _files_in(self.project)]
+        return self._modules[1]
+
     def _drop(self, digest: bytes) -> None:
         self.job.size -= self.job.functions.pop(digest).size
         self._collect()
@@ -181,13 +196,18 @@ def _take_modules(folders: list[Path]) -> dict[str, ModuleType]:
 
     A package with an extension module stays: those cannot be imported twice.
     """
-    if not folders:
-        return {}
-    prefixes = tuple([f"{folder}/" for folder in folders])
     packages: dict[str, bool] = {}
-    for name, module in later_modules().items():
-        file = getattr(module, "__dict__", {}).get("__file__")  # an attribute would wake lazy modules
-        if isinstance(file, str) and file.startswith(prefixes):
-            top = name.partition(".")[0]
-            packages[top] = packages.get(top, True) and file.endswith((".py", ".pyc"))
+    for name, file in _files_in(folders).items():
+        top = name.partition(".")[0]
+        packages[top] = packages.get(top, True) and file.endswith((".py", ".pyc"))
     return {name: sys.modules.pop(name) for name in later_modules() if packages.get(name.partition(".")[0])}
+
+
+def _files_in(folders: list[Path]) -> dict[str, str]:
+    """Return the files of the modules that were imported from some folders, by name."""
+    prefixes = tuple([f"{folder}/" for folder in folders])
+    files = {
+        name: getattr(module, "__dict__", {}).get("__file__")  # an attribute would wake lazy modules
+        for name, module in (later_modules() if folders else {}).items()
+    }
+    return {name: file for name, file in files.items() if isinstance(file, str) and file.startswith(prefixes)}

@@ -104,8 +104,8 @@ class CallRecords:
         is_observed = self._tree.is_tracing() or isinstance(self._calls, AuditedUses)
         if attempt.kind in (KIND_PYTHON, KIND_PROGRAM) and is_observed:
             packed = self._packed
-            if record is not None or self._tree.layers:
-                packed = self._completed(record or self._remembered)
+            if record is not None or self._tree.layers or attempt.report:
+                packed = self._completed((record or self._remembered)._replace(report=attempt.report))
             digest, size, encoding, data, *more = outputs[0]
             outputs[0] = [digest, size, encoding, data, more[0] if more else [], packed]
         return outputs

@@ -14,7 +14,9 @@ from collections import OrderedDict, deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from swarm.pools.snapshot.libraries.object_graph import (
+from swarm.pools.snapshot.shell import shell_packages
+from swarm.state.cells import current_shell
+from swarm.state.object_graph import (
     CONTEXT,
     OF_THE_PROCESS,
     REGISTERED,
@@ -26,7 +28,6 @@ from swarm.pools.snapshot.libraries.object_graph import (
     parts_of,
     variables_of,
 )
-from swarm.pools.snapshot.shell import current_shell, shell_packages
 
 Path: TypeAlias = tuple[str, ...]
 

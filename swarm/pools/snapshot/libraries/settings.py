@@ -20,9 +20,9 @@ from swarm.pools.calls import NeedsClient
 from swarm.pools.snapshot.libraries import changes
 from swarm.pools.snapshot.libraries.changes import Change, Path
 from swarm.pools.snapshot.libraries.compiled_classes import reduce_compiled
-from swarm.pools.snapshot.libraries.native_calls import NativeCall, Program
-from swarm.pools.snapshot.libraries.native_state import NATIVE_STATE
-from swarm.pools.snapshot.libraries.object_graph import (
+from swarm.pools.snapshot.libraries.native_calls import NativeCall, native_calls
+from swarm.pools.snapshot.shell import shell_packages
+from swarm.state.object_graph import (
     OF_THE_PROCESS,
     STATE,
     Graph,
@@ -31,7 +31,8 @@ from swarm.pools.snapshot.libraries.object_graph import (
     package_of,
     variables_of,
 )
-from swarm.pools.snapshot.shell import shell_packages
+from swarm.state.settings import NATIVE_STATE
+from swarm.state.statements import Program
 
 REFERENCE: Final = "reference"
 """The topic that is answered by `swarm.pools.early.references.reference_of`."""
@@ -62,7 +63,7 @@ class Settings(NamedTuple):
         for call in self.calls:
             call.repeat(without_effects())
         for name, state in self.native.items():
-            NATIVE_STATE[name][1](importlib.import_module(name), state)
+            NATIVE_STATE[name].write(importlib.import_module(name), state)
         found = []
         for pickled in self.standard:
             with contextlib.suppress(ImportError, AttributeError, KeyError):
@@ -168,7 +169,7 @@ class Libraries:
             # SciPy counts as changed in some runs only, and a template serves only the same imports.
             self._pending.modules.extend(self._modules_of(changed | (self._closure(changed) & installed)))
             self._pending.changes.extend(found)
-            self._pending.calls.extend(self._program.native_calls(installed - NATIVE_STATE.keys()))
+            self._pending.calls.extend(native_calls(self._program, installed - NATIVE_STATE.keys()))
             self._take_native_state(installed)
 
     def _check_standard(self) -> None:
@@ -185,7 +186,7 @@ class Libraries:
                 self._take_standard(piece)
         self._take_native_state(packages)
         # Its registries can be neither listed nor read.
-        self._pending.calls.extend(self._program.native_calls({"_codecs"} if "codecs" in packages else ()))
+        self._pending.calls.extend(native_calls(self._program, {"_codecs"} if "codecs" in packages else ()))
 
     def _take_standard(self, change: Change) -> None:
         homes, own = set[object](), own_modules().keys()
@@ -217,7 +218,7 @@ class Libraries:
 
     def _take_native_state(self, packages: Collection[str]) -> None:
         for name in NATIVE_STATE.keys() & packages & sys.modules.keys():
-            self._pending.native[name] = NATIVE_STATE[name][0](sys.modules[name])
+            self._pending.native[name] = NATIVE_STATE[name].read(sys.modules[name])
 
     def _common(self, generators: list[Change]) -> list[Change]:
         """Leave out the random generators that each worker has seeded for itself."""

@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, final
 
-from swarm.pools.acceptance.global_watch import (
+from swarm.state.global_watch import (
+    ATOMS,
     CONTAINERS,
     Variable,
     attributes_of,
@@ -25,7 +26,7 @@ _LOOKUPS: Final = frozenset(["globals", "eval", "exec", "getattr", "vars"])
 _PLAIN_BASES: Final = ("builtins", "abc", "typing")
 
 
-class _Names(NamedTuple):
+class Names(NamedTuple):
     """Of some code: the globals that it reads, its attributes and the like, and two kinds of use of either.
 
     Attributes:
@@ -41,18 +42,20 @@ class _Names(NamedTuple):
     is_loader: bool
 
 
-def _steps(code: CodeType) -> Iterator[tuple[str, Any]]:
+def steps_of(code: CodeType) -> Iterator[tuple[str, Any]]:
+    """Yield the instructions of some code and of the code in it, each with its name or text if it has one."""
     for step in dis.get_instructions(code):
         if step.opname not in ("EXTENDED_ARG", "TO_BOOL"):
             yield step.opname, step.argval if type(step.argval) is str else ""
     for inner in code.co_consts:
         if type(inner) is CodeType:
-            yield from _steps(inner)
+            yield from steps_of(inner)
 
 
 @functools.lru_cache(4096)
-def _names(code: CodeType) -> _Names:
-    steps = [one for one in itertools.pairwise(_steps(code)) if one[0][1] and "FAST" not in one[0][0]]
+def names_in(code: CodeType) -> Names:
+    """Return the names that some code uses."""
+    steps = [one for one in itertools.pairwise(steps_of(code)) if one[0][1] and "FAST" not in one[0][0]]
 
     def having(starts: str | tuple[str, ...], then: str = "") -> frozenset[str]:
         return frozenset(
@@ -62,7 +65,7 @@ def _names(code: CodeType) -> _Names:
     variables, texts = having(("LOAD_GLOBAL", "LOAD_NAME")), having("LOAD_CONST")
     looked_up = texts if variables & _LOOKUPS else frozenset()
     is_probing = not variables.isdisjoint(["NameError", "AttributeError", "hasattr", "globals", "getattr"])
-    return _Names(
+    return Names(
         variables | looked_up,
         having(("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER", "LOAD_DEREF", "IMPORT_")) | looked_up,
         having(("LOAD_GLOBAL", "LOAD_ATTR", "LOAD_DEREF"), "RETURN_VALUE"),
@@ -71,15 +74,14 @@ def _names(code: CodeType) -> _Names:
     )
 
 
-def definitions_in(value: object) -> list[Any]:
-    """Return the functions, classes and modules that a value is or holds, and the classes of its objects."""
-    found, waiting = dict[int, Any](), list[Any]([value])
-    for one in waiting:  # it grows meanwhile
+def objects_within(value: object) -> list[Any]:
+    """Return a value and the first objects that it holds, without looking into definitions."""
+    found: list[Any] = [value]
+    for one in found:  # it grows meanwhile
         kind: Any = type(one)
-        if kind is FunctionType or issubclass(kind, (type, ModuleType)):
-            found[id(one)] = one
-            continue
         inner: Iterable[Any]
+        if kind in ATOMS or _is_definition(one):
+            continue
         if kind in CONTAINERS:
             inner = one.values() if kind is dict else one
         elif kind is functools.partial:
@@ -87,9 +89,19 @@ def definitions_in(value: object) -> list[Any]:
         elif kind in (MethodType, staticmethod, classmethod, property):
             inner = [getattr(one, name, None) for name in ("__func__", "__self__", "fget", "fset")]
         else:
-            found[id(kind)], inner = kind, attributes_of(one).values()
-        waiting += itertools.islice(inner, (_OBJECTS_MAX - len(waiting) + 1) // 2)
-    return list(found.values())
+            inner = attributes_of(one).values()
+        found += itertools.islice(inner, (_OBJECTS_MAX - len(found) + 1) // 2)
+    return found
+
+
+def definitions_in(value: object) -> list[Any]:
+    """Return the functions, classes and modules that a value is or holds, and the classes of its objects."""
+    found = [one if _is_definition(one) else type(one) for one in objects_within(value)]
+    return list({id(one): one for one in found}.values())
+
+
+def _is_definition(item: object) -> bool:
+    return issubclass(type(item), FunctionType | type | ModuleType)
 
 
 @final
@@ -120,19 +132,21 @@ class Reach:
         module = self._modules.get(home)
         if attribute:
             is_reached = module is not None and id(vars(module).get(name)) in self._seen
-            return {one for one in self.functions if is_reached and attribute in _names(one.__code__).others}
+            return {
+                one for one in self.functions if is_reached and attribute in names_in(one.__code__).others
+            }
         return {
             one
             for one, at_hand in self.functions.items()
-            if (name in _names(one.__code__).variables and _home_of(one) == home)
-            or (name in _names(one.__code__).others and id(module) in at_hand)
+            if (name in names_in(one.__code__).variables and _home_of(one) == home)
+            or (name in names_in(one.__code__).others and id(module) in at_hand)
         }
 
     def values(self) -> list[Any]:
         """Return those of the program's globals, class attributes and closures that the code names."""
         found: list[Any] = []
         for one in self.functions:
-            found += map(one.__globals__.get, _names(one.__code__).variables)
+            found += map(one.__globals__.get, names_in(one.__code__).variables)
             found += [*dict(closure_of(one)).values(), one.__defaults__, one.__kwdefaults__]
         for one in self._seen.values():
             if self._is_own_class(one) or self._is_own_module(one):
@@ -150,16 +164,16 @@ class Reach:
         themselves. A buffer that one fills and both flush is none.
         """
         name, readers = variable[2] or variable[1], self.readers(variable)
-        setters = [one for one in self.functions if is_loaded and name in _names(one.__code__).stored]
+        setters = [one for one in self.functions if is_loaded and name in names_in(one.__code__).stored]
         # A helper may set several variables, and test only one of them.
-        if any([one in changer.functions or _names(one.__code__).is_loader for one in setters]):
+        if any([one in changer.functions or names_in(one.__code__).is_loader for one in setters]):
             return False
         module = None if variable[2] else self._modules.get(variable[0])
         is_table = issubclass(
             type(vars(module).get(name) if module else None), (dict, int, float, type(None))
         )
         is_private = readers == changer.readers(variable) and not any(
-            [name in _names(one.__code__).returned for one in readers]
+            [name in names_in(one.__code__).returned for one in readers]
         )
         return bool(readers) and not (is_table and is_private)
 
@@ -185,7 +199,7 @@ class Reach:
         return []
 
     def _visit_code(self, function: FunctionType) -> list[Any]:
-        names = _names(function.__code__)
+        names = names_in(function.__code__)
         self._attributes |= names.others
         values = [function.__globals__.get(name) for name in names.variables]
         for name, module in self._modules.items():  # imported by the function, or reached through a package

@@ -20,16 +20,14 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, TypeAlias, final
 
-from swarm.pools.sharing import CACHED_FUNCTION
-
 Variable: TypeAlias = tuple[str, str, str]
 """A module, a global, and "" or, for a class or function, an attribute or a variable of its closure."""
 Changes: TypeAlias = dict[Variable, bool]
 """For each whether it was only *loaded*: it was None or absent, as a model is before its first use."""
 
 CONTAINERS: Final[tuple[Any, ...]] = (dict, list, tuple, set, frozenset, deque)
-_WRAPPERS: Final = (staticmethod, classmethod, CACHED_FUNCTION)
-_ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
+_WRAPPERS: Final = (staticmethod, classmethod, type(functools.cache(len)))
+ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _ALLOWED: Final = (
     "random.",
     "numpy.random.",
@@ -43,8 +41,9 @@ _ALLOWED: Final = (
 """The modules of generators, log handlers and the like, whose state is each worker's own affair."""
 _OBJECTS_MAX: Final = 500
 _ITEMS_MAX: Final = 20_000
+_CELLS_MAX: Final = 1000
 _BYTES_MAX: Final = 1024 * 1024
-"""Each of the three takes up to a millisecond for one variable."""
+"""Each of these takes up to a millisecond for one variable."""
 _LOOK_SHARE: Final = 0.01
 
 
@@ -120,11 +119,11 @@ class GlobalWatch:
         """Return what has changed since the last call, in those of the modules that it was given too."""
         own, before = {module_name(one.__name__) for one in modules}, self._prints
         changes, self._prints = Changes(), {}
-        for variable, value in dict(_variables(modules)).items():
+        for variable, value in dict(variables_in(modules)).items():
             if value is not None and value is not False:
                 # What a library does inside a loaded model is its own affair.
                 is_model = self._models.get(variable) == id(value)
-                self._prints[variable] = before.get(variable, 0) if is_model else _fingerprint(value, own)
+                self._prints[variable] = before.get(variable, 0) if is_model else fingerprint(value, own)
             if variable[0] in self._modules and self._prints.get(variable) != before.get(variable):
                 changes[variable] = variable not in before
                 if changes[variable] and _is_model(type(value), own):
@@ -175,7 +174,8 @@ def _is_model(kind: type, own: set[str]) -> bool:
     )
 
 
-def _variables(modules: list[ModuleType]) -> Iterator[tuple[Variable, Any]]:
+def variables_in(modules: list[ModuleType]) -> Iterator[tuple[Variable, Any]]:
+    """Yield the globals of some modules, and the data in their functions and classes."""
     for module in modules:
         home = module_name(module.__name__)
         for name, value in _data_among(vars(module).copy().items()):
@@ -199,11 +199,12 @@ def _data_among(items: Iterable[tuple[Any, Any]]) -> list[tuple[str, Any]]:
     ]
 
 
-def _fingerprint(value: object, own: set[str]) -> int:
+def fingerprint(value: object, own: set[str]) -> int:
+    """Return a number that changes with a value, given the names of the program's modules."""
     found, waiting, room = list[object](), [value], _ITEMS_MAX
     for one in waiting:  # it grows meanwhile
         with contextlib.suppress(Exception):  # another thread may change it, and a metaclass may do anything
-            if (kind := type(one)) in _ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
+            if (kind := type(one)) in ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
                 found.append(_mark(one))
             elif not f"{kind.__module__}.".startswith(_ALLOWED):
                 mark, inner, cost = _contents(one, own, max(room, 16))
@@ -212,17 +213,15 @@ def _fingerprint(value: object, own: set[str]) -> int:
                 if set(map(type, inner)) <= {int, float, bool}:
                     found.append(tuple(inner))
                 else:
-                    found.append(
-                        tuple([_mark(item) for item in inner[:_OBJECTS_MAX] if type(item) in _ATOMS])
-                    )
+                    found.append(tuple([_mark(item) for item in inner[:_OBJECTS_MAX] if type(item) in ATOMS]))
                     inner = inner[: _OBJECTS_MAX - len(waiting)]
-                    waiting += [item for item in inner if type(item) not in _ATOMS]
+                    waiting += [item for item in inner if type(item) not in ATOMS]
     return hash(tuple(found))
 
 
 def _mark(one: Any) -> object:
     is_long = type(one) in (str, bytes) and len(one) > _ITEMS_MAX
-    return (len(one), one[-100:]) if is_long else one if type(one) in _ATOMS else id(one)
+    return (len(one), one[-100:]) if is_long else one if type(one) in ATOMS else id(one)
 
 
 def _contents(value: Any, own: set[str], room: int) -> tuple[object, list[Any], int]:
@@ -243,15 +242,17 @@ def _contents(value: Any, own: set[str], room: int) -> tuple[object, list[Any], 
             data = bytes(value[:: len(value) // most + 1])
         return (len(data), zlib.crc32(data)), [], len(data) * _ITEMS_MAX // _BYTES_MAX
     if kind.__name__ in ("DataFrame", "Series") and kind.__module__.startswith("pandas"):
-        return value.shape, [], 0
+        cells = value.iloc[:: len(value) // _OBJECTS_MAX + 1].to_numpy().ravel()
+        labels = value.axes[-1][:_OBJECTS_MAX].tolist()
+        return (value.shape, repr([labels, cells[:: cells.size // _CELLS_MAX | 1].tolist()])), [], 0
     is_own, attributes = module_name(kind.__module__) in own, attributes_of(value)
     if is_own and any([type(one) is MemberDescriptorType for one in vars(kind).values()]):
         return None, gc.get_referents(value), 0
-    names = [name for name in attributes if (is_own or name[0] != "_") and not _is_cached(kind, name)]
+    names = [name for name in attributes if (is_own or name[0] != "_") and not is_cached(kind, name)]
     return len(names), [attributes[name] for name in names], len(names)
 
 
 @functools.lru_cache(4096)
-def _is_cached(kind: Any, name: str) -> bool:
+def is_cached(kind: Any, name: str) -> bool:
     """Return whether an attribute only keeps the value of a property."""
     return any([hasattr(type(vars(base).get(name)), "__get__") for base in kind.__mro__])

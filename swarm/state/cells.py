@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import linecache
+import sys
 from collections.abc import Iterator
 from types import FrameType
 from typing import Any, NamedTuple
@@ -16,6 +17,11 @@ class Source(NamedTuple):
     tree: ast.Module
     frames: list[FrameType]
     has_ended: bool
+
+
+def current_shell() -> Any:
+    """Return the running `InteractiveShell`, or None."""
+    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
 
 
 def cells_of(shell: Any, frames: list[FrameType]) -> list[Source]:

@@ -9,9 +9,9 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, final
 
-from swarm.pools.calls import NeedsClient
-
-PLAIN: Final = (str, int, float, bool, type(None))
+_PLAIN: Final = (str, int, float, bool, type(None))
+HANDLER: Final = "swarm_handler"
+"""The field of a record with the logger and the position of the handler that it has reached."""
 
 
 class HandlerState(NamedTuple):
@@ -51,17 +51,23 @@ def logger_states() -> dict[str, LoggerState]:
 def _state_of(handler: logging.Handler) -> HandlerState:
     bases = [one for one in type(handler).__mro__ if one.__module__ in ("logging", "logging.handlers")]
     kind, stream = next(iter(bases), logging.Handler), vars(handler).get("stream")
-    attributes = {name: one for name, one in vars(handler).items() if type(one) in PLAIN}
+    attributes = {name: one for name, one in vars(handler).items() if type(one) in _PLAIN}
     name = "stdout" if stream is sys.stdout else "stderr" if stream is sys.stderr else ""
     return HandlerState(kind.__module__, kind.__name__, kind is type(handler), attributes, name)
 
 
 @final
 class Proxies:
-    """The proxies of an executor. `forward` takes a record, and the logger and position of its handler."""
+    """The proxies of an executor.
 
-    def __init__(self, forward: Callable[[logging.LogRecord, tuple[str, int]], None]) -> None:
+    Args:
+        forward: takes the fields of a record, for :func:`handle_record`.
+        imports_program: whether the program's modules are imported here, and add their handlers again.
+    """
+
+    def __init__(self, forward: Callable[[dict[str, Any]], None], imports_program: bool = False) -> None:
         self._forward = forward
+        self._imports_program = imports_program
         self._states: dict[str, LoggerState] = {}
         self._proxies: dict[logging.Handler, tuple[logging.Logger, HandlerState, object]] = {}
 
@@ -81,8 +87,8 @@ class Proxies:
                 logger.addHandler(proxy := self._proxy(handler, (name, at)))
                 self._proxies[proxy] = logger, handler, _settings_of(proxy)
 
-    def check(self) -> None:
-        """Raise NeedsClient if calls have done something that a proxy cannot pass on."""
+    def changed_logger(self) -> str | None:
+        """Return the name of a logger to which calls have done something that a proxy cannot pass on."""
         for proxy, (logger, state, settings) in self._proxies.items():
             # A call that looks for a handler of its own class does not find it, and adds a second one.
             added = [
@@ -90,9 +96,8 @@ class Proxies:
             ]
             is_changed = settings != _settings_of(proxy) or (added and not state.is_standard)
             if is_changed and proxy in logger.handlers and not _is_of_package(logger):
-                raise NeedsClient(
-                    f"it changes a handler of the logger {logger.name!r}; do that before the pool"
-                )
+                return logger.name
+        return None
 
     def _proxy(self, state: HandlerState, place: tuple[str, int]) -> logging.Handler:
         kind = getattr(importlib.import_module(state.module), state.kind)
@@ -100,19 +105,37 @@ class Proxies:
         logging.Handler.__init__(proxy)
         vars(proxy).update({"formatter": logging.Formatter(), **state.attributes})
         vars(proxy).update(stream=getattr(sys, state.stream, None), flush=tuple, close=tuple)
-        vars(proxy).update(emit=functools.partial(self._emit, kind, place))
+        vars(proxy).update(emit=functools.partial(self._emit, proxy, place))
         return proxy
 
-    def _emit(self, kind: type, place: tuple[str, int], record: logging.LogRecord) -> None:
+    def _emit(self, proxy: logging.Handler, place: tuple[str, int], record: logging.LogRecord) -> None:
         logger = logging.getLogger(place[0])
         # A package adds its default handler again when the node imports it.
         twins = [
-            one
+            vars(one).get("baseFilename")
             for one in logger.handlers
-            if one not in self._proxies and _state_of(one).kind == kind.__name__
+            if one not in self._proxies and _state_of(one).kind == type(proxy).__name__
         ]
-        if not (twins and _is_of_package(logger)):
-            self._forward(record, place)
+        if twins and _is_of_package(logger):
+            return
+        if self._imports_program and vars(proxy).get("baseFilename") in twins:
+            return
+        try:
+            logging.Formatter().format(record)
+        except Exception:  # arguments that do not fit the message; logging reports that and goes on
+            proxy.handleError(record)
+            return
+        fields = {**vars(record), "msg": record.message, "args": None, "exc_info": None}
+        plain = {key: one if type(one) in _PLAIN else str(one) for key, one in fields.items()}
+        self._forward(plain | {HANDLER: place})
+
+
+def handle_record(fields: dict[str, Any], handlers: Callable[[str], list[logging.Handler]]) -> None:
+    """In the program: give a record from a proxy to its handler. `handlers` returns those of a logger."""
+    name, at = vars(record := logging.makeLogRecord(fields)).pop(HANDLER)
+    for handler in handlers(name)[at : at + 1]:
+        if logging.getLogger(record.name).filter(record):
+            handler.handle(record)
 
 
 def _settings_of(proxy: logging.Handler) -> object:

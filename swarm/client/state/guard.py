@@ -1,0 +1,200 @@
+"""Fails a job whose tasks would have seen each other's changes in memory, had they run in the script.
+
+A task that has drawn from one of the script's generators moves it on here too, as it would have in a local
+run. A second task that has started from the same state has drawn the same numbers.
+"""
+
+from __future__ import annotations
+
+import bisect
+import functools
+import itertools
+import logging
+import pickle
+import sys
+from collections import defaultdict, deque
+from collections.abc import Callable, Hashable, Mapping
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
+
+from swarm.client.state.readers import Caller, Change
+from swarm.core.errors import GraphError
+from swarm.serialization.serialize import function_name
+from swarm.state import generators
+from swarm.state.global_uses import own_modules
+from swarm.state.global_watch import Variable, fingerprint
+from swarm.state.loggers import handle_record
+from swarm.state.script_state import ARGUMENTS, CURE_FOR_DRAWS, Report
+from swarm.state.slots import HELD, shown, value_of
+
+if TYPE_CHECKING:
+    import networkx
+
+_SESSION_RUNS_MAX: Final = 32
+"""A session remembers only its latest functions, since they may hold large data."""
+
+
+class _Run(NamedTuple):
+    """Tasks of one function that follow each other: the first, and the generators among its arguments."""
+
+    first: int
+    function: Any
+    generators: list[Any]
+
+
+_drawers: Final[dict[tuple[int, bytes], tuple[int, int, str]]] = {}
+"""By the `id` of a generator and its stream: the `id` of the guard, the task and its name."""
+
+
+@final
+class StateGuard:
+    """That of one job.
+
+    Args:
+        nodes: the task of each node, if the job is a graph.
+        task_name: returns the name of a task.
+
+    Attributes:
+        last: the function of the latest task.
+    """
+
+    def __init__(self, nodes: Mapping[Hashable, int], task_name: Callable[[int], str]) -> None:
+        self.last: object = None
+        self._graph: networkx.DiGraph[Any] | None = None
+        self._is_used = False
+        self._nodes = nodes
+        self._task_name = task_name
+        self._runs: deque[_Run] | list[_Run] = deque(maxlen=_SESSION_RUNS_MAX)
+        self._callers: dict[int, Caller] = {}  # by the `id` of the function
+        self._changes: dict[Variable, tuple[Change, object, object]] = {}  # with changer and `_mark_of`
+        self._searched = defaultdict[object, set[Hashable]](set)  # the nodes behind some changers
+
+    def order_by(self, graph: networkx.DiGraph[Any]) -> None:
+        """Take the graph of an empty job. Without one, a task comes before all that are submitted later."""
+        self._graph = graph
+        self._runs = []
+
+    def add(self, first: int, function: object, arguments: object = None) -> None:
+        """Take the function of the next tasks, and the arguments of one if a generator may be among them.
+
+        Raises:
+            GraphError: it reads what an earlier task has changed.
+        """
+        if function is self.last and not arguments:
+            return
+        for variable, (change, changer, mark) in self._changes.copy().items():
+            is_missed = _kind_of(function) != _kind_of(changer) and change.is_missed_by(
+                self._caller(function)
+            )
+            if is_missed:
+                self._changes.pop(variable, None)  # or a notebook could never go on
+                if mark == _mark_of(variable, changer):  # else the program has set it since
+                    raise GraphError(_missed(function, changer, variable))
+        self._is_used = True
+        self._runs.append(_Run(first, function, generators.generators_in(arguments) if arguments else []))
+        self.last = None if arguments else function
+
+    def forget(self, task_count: int) -> None:
+        """Let go of the functions, which may hold large data: the first so many tasks have all ended."""
+        if self._runs and self._runs[-1].first < task_count:
+            self.last = None
+            self._runs.clear()
+
+    def take(self, task: int, data: bytes) -> str:
+        """Take a log record or a `Report` of a task; return why the job has to fail, else ""."""
+        if not self._is_used:  # this program only watches the job
+            return ""
+        told = pickle.loads(data)
+        if not isinstance(told, Report):
+            handle_record(told, lambda name: logging.getLogger(name).handlers)
+            return ""
+        runs = self._runs if isinstance(self._runs, list) else list(self._runs)
+        run = _run_of(task, runs)
+        reasons = itertools.chain(
+            (self._take_draw(task, run, *place, draw) for place, draw in told.draws.items()),
+            (self._take_change(task, run, variable, runs) for variable in sorted(told.changed) if run),
+        )
+        return next(filter(None, reasons), "")
+
+    def _take_draw(
+        self, task: int, run: _Run | None, variable: Variable, position: int, draw: generators.Draw
+    ) -> str:
+        home = variable[0]
+        if home in generators.SHARED:
+            found = [generators.shared_generator(home)]
+            what = f"{home}, which your program has seeded"
+        elif home == ARGUMENTS:
+            found = run.generators if run else []
+            what = "a generator among their arguments"
+        else:
+            found = generators.generators_in(value_of(variable, run and run.function))
+            what = f"the generator in {shown(variable)!r}"
+        own = id(self), task, self._task_name(task)
+        if position < len(found):
+            key = id(found[position]), draw.stream
+            if generators.digest_of_state(generators.state_of(found[position])) == draw.start:
+                generators.set_state(found[position], draw.end)
+                _drawers[key] = own
+        elif home == ARGUMENTS and run:  # it is another task's result
+            key = id(self), draw.start
+        else:
+            return ""
+        if (other := _drawers.setdefault(key, own)) == own:
+            return ""
+        return f"{other[2]!r} and {own[2]!r} draw the same numbers from {what}; {CURE_FOR_DRAWS}"
+
+    def _take_change(self, task: int, run: _Run, variable: Variable, runs: list[_Run]) -> str:
+        changer = run.function
+        change = Change(variable, self._caller(changer))
+        if self._graph is None:
+            self._changes[variable] = change, changer, _mark_of(variable, changer)
+            others = [other for other in runs if _kind_of(other.function) != _kind_of(changer)]
+            later = [other.first for other in others if other.first > task]
+        else:
+            kind = id(changer) if variable[0] == HELD else _kind_of(changer)
+            later = self._descendants(task, self._searched[variable, kind])
+        readers = {id(other.function): other.function for index in later if (other := _run_of(index, runs))}
+        for reader in readers.values():
+            if change.is_missed_by(self._caller(reader)):
+                return _missed(reader, changer, variable)
+        return ""
+
+    def _caller(self, function: object) -> Caller:
+        if self._graph is None and len(self._callers) > _SESSION_RUNS_MAX:
+            self._callers = {}
+        return self._callers.get(id(function)) or self._callers.setdefault(id(function), Caller(function))
+
+    def _descendants(self, task: int, searched: set[Hashable]) -> list[int]:
+        """Return the tasks behind one, apart from those of some nodes, and add their nodes to those."""
+        assert self._graph is not None, "a session has no edges"
+        found = [self._node_of[task]] if task in self._node_of else []
+        for node in found:  # it grows meanwhile
+            successors = [other for other in self._graph.succ.get(node, ()) if other not in searched]
+            searched.update(successors)
+            found += successors
+        return [self._nodes[node] for node in found[1:] if node in self._nodes]
+
+    @functools.cached_property
+    def _node_of(self) -> dict[int, Hashable]:
+        return {task: node for node, task in self._nodes.items()}
+
+
+def _run_of(task: int, runs: list[_Run]) -> _Run | None:
+    at = bisect.bisect(runs, task, key=lambda run: run.first)
+    return runs[at - 1] if at else None
+
+
+def _kind_of(function: object) -> int:
+    """Return what is equal for the closures and bound methods of one function."""
+    return id(getattr(function, "__code__", function))
+
+
+def _mark_of(variable: Variable, function: object) -> object:
+    value = value_of(variable, function)
+    return sys.modules.get(variable[0]), id(value), fingerprint(value, set(own_modules()))
+
+
+def _missed(reader: object, changer: object, variable: Variable) -> str:
+    return (
+        f"{function_name(reader)!r} reads {shown(variable)!r}, which {function_name(changer)!r} has changed "
+        "only in its own process; return the value, and pass it on as an argument"
+    )

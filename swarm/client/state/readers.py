@@ -1,0 +1,127 @@
+"""Whether a function would miss a change that another task has made to a variable."""
+
+from __future__ import annotations
+
+import functools
+from types import CodeType, FunctionType
+from typing import Final, NamedTuple, final
+
+from swarm.state.global_uses import (
+    Reach,
+    aliases_of,
+    definitions_in,
+    names_in,
+    objects_within,
+    own_modules,
+    steps_of,
+)
+from swarm.state.global_watch import ATOMS, Variable
+from swarm.state.slots import HELD, held_by, value_of
+
+_ADDING: Final = ("append", "add", "extend")
+_LOOKUPS: Final = ("get", "setdefault")
+_OF_ANY_INSTANCE: Final = ("__init__", "__post_init__", "__repr__", "__eq__")
+"""All code that has an instance reaches these, and seldom calls them."""
+
+
+@final
+class Caller:
+    """What the function of some tasks can reach in this program."""
+
+    def __init__(self, function: object) -> None:
+        self.function: Final = function
+        self.reach: Final = Reach(definitions_in(function), own_modules())
+        self.functions: Final = {one for one in self.reach.functions if one.__name__ not in _OF_ANY_INSTANCE}
+        self.held: Final = held_by(function)
+        objects = [item for root in (*self.reach.values(), function) for item in objects_within(root)]
+        self.at_hand: Final = {
+            id(item): item for item in (*objects, *[cell for cell, _ in self.held.values()])
+        }
+
+
+@final
+class Change:
+    """A variable that a function has changed on a node."""
+
+    def __init__(self, variable: Variable, changer: Caller) -> None:
+        home, name, attribute = variable
+        self._name = attribute or name
+        self._changer = changer
+        self._value = value_of(variable, changer.function)
+        self._owner = value_of((home, name, ""), changer.function) if attribute else None
+        if home == HELD and not attribute:
+            self._owner = changer.held.get(name, (None, None))[0]
+        is_global = home != HELD and (not attribute or isinstance(self._owner, type | FunctionType))
+        self._aliases = aliases_of(variable, own_modules()) if is_global else set()
+
+    def is_missed_by(self, reader: Caller) -> bool:
+        """Return whether a function needs the change.
+
+        It does not if it only adds to the variable, or if that is a memo table or a model that it loads.
+        """
+        uses = {
+            (function, alias[2] or alias[1])
+            for alias in self._aliases
+            for function in reader.reach.readers(alias) & reader.functions
+        }
+        names = set[str]()
+        if not self._aliases and self._owner is not None and id(self._owner) in reader.at_hand:
+            names.add(self._name)
+        if type(self._value) not in ATOMS:
+            names |= {name for name, (_, value) in reader.held.items() if value is self._value}
+        uses |= {(function, name) for function in reader.functions for name in names}
+        if not any([_reads(function.__code__, name) for function, name in uses]):
+            return False
+        return not any(
+            [
+                _keeps(function.__code__, name, self._value)
+                for function, name in uses
+                if function in self._changer.functions or name in names_in(function.__code__).stored
+            ]
+        )
+
+
+class _Use(NamedTuple):
+    """An instruction with the name of a variable, the one before it, and the two behind it."""
+
+    before: str
+    step: str
+    after: str
+    attribute: str
+    last: str
+
+
+@functools.lru_cache(4096)
+def _uses(code: CodeType, name: str) -> list[_Use]:
+    steps = [("", ""), *steps_of(code), ("", ""), ("", "")]
+    return [
+        _Use(steps[at - 1][0], step, *steps[at + 1], steps[at + 2][0])
+        for at, (step, argument) in enumerate(steps)
+        if argument == name and step.startswith(("LOAD_", "STORE_", "IMPORT_FROM"))
+    ]
+
+
+def _reads(code: CodeType, name: str) -> bool:
+    """Return whether some code uses the value that it finds in a variable, other than to add to it."""
+    uses = _uses(code, name)
+    count = 0
+    for use in uses:
+        if use.step.startswith("STORE_"):
+            count -= use.before == "BINARY_OP"
+        elif use.step == "IMPORT_FROM":
+            count += use.attribute != name  # else the uses follow
+        else:
+            sets_item = use.after.startswith("LOAD_") and use.last in ("COPY", "STORE_SUBSCR")
+            count += not (sets_item or use.attribute in _ADDING)
+    return count > 0 and not uses[0].step.startswith("STORE_")
+
+
+def _keeps(code: CodeType, name: str, value: object) -> bool:
+    """Return whether some code finds out if a variable has what it needs, and else puts it there."""
+    uses = _uses(code, name)
+    is_empty = value is None or value is False or (isinstance(value, dict | list | set) and not value)
+    is_tested = value is not None and any(["JUMP" in use.after for use in uses])
+    if uses and is_empty and (is_tested or names_in(code).is_loader):
+        return True
+    is_probed = any([use.after == "CONTAINS_OP" or use.attribute in _LOOKUPS for use in uses])
+    return bool(uses) and isinstance(value, dict) and (is_probed or "KeyError" in code.co_names)

@@ -1,0 +1,51 @@
+"""What a function gets from the script besides its variables, and what its task reports in return."""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from swarm.state.generators import Draw
+from swarm.state.global_watch import Variable
+from swarm.state.loggers import LoggerState
+from swarm.state.settings import Filter
+
+ARGUMENTS: Final = "*"
+"""Stands for the module of a generator among the arguments of a call."""
+CURE_FOR_DRAWS: Final = (
+    "seed a generator inside each task, as with random.Random(NUMBER) or default_rng(NUMBER)"
+)
+
+
+class ScriptState(NamedTuple):
+    """It travels behind a function.
+
+    Attributes:
+        loggers: by name.
+        log_threshold: the argument of `logging.disable`.
+        is_of_user: False for a function of swarm itself, such as an adapter's, which gets only `loggers`.
+        is_attended: whether the script waits for the reports and the log records of tasks.
+        settings: by module, the pickle of the values that differ from the defaults of `LIBRARIES`.
+        assigned: by module, the pickles of the attributes that the script assigns, by their paths.
+        seeds: by module, the state of its generator if the script has seeded that.
+    """
+
+    loggers: dict[str, LoggerState]
+    log_threshold: int
+    is_of_user: bool
+    is_attended: bool
+    filters: list[Filter]
+    settings: dict[str, bytes]
+    assigned: dict[str, dict[str, bytes]]
+    seeds: dict[str, Any]
+
+
+class Report(NamedTuple):
+    """What a task has done to the script's state.
+
+    Attributes:
+        changed: the variables.
+        draws: by variable and position in it. A module's own generator has only the name of that module.
+    """
+
+    changed: list[Variable]
+    draws: dict[tuple[Variable, int], Draw]
