@@ -116,7 +116,9 @@ class Board:
         """Start the process and kill it after some time; return its runs. `steps` are seconds -> step."""
         self.runs, self.until_s = [], self.boot_s + seconds
         self.steps = {self.boot_s + when: step for when, step in dict(steps).items()}
-        command = SimpleNamespace(run=self.run, argv=["true"], prepare=str, environment=lambda: os.environ)
+        command = SimpleNamespace(
+            run=self.run, words=lambda: ["true"], prepare=str, environment=lambda: os.environ
+        )
         self.woken = None
         with contextlib.suppress(SystemExit):
             while True:
