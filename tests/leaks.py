@@ -9,8 +9,7 @@ Fixtures that start nodes ask here before they kill them. Not a leak, because it
 * blocks of files;
 * the beginning of a transfer that broke, for a quarter of an hour (`swarm.net.transfer.partial_downloads`);
 * in the scratch folder of an executor that lives: its temporary files, environment and own executors,
-  the links which say that it has started and that its last command had an effect, and the byte that it
-  shares with its tracer.
+  the one file which says that its last command had an effect, and the byte that it shares with its tracer.
 
 That these go in their time is shown by `test_nothing_is_left_when_a_session_has_closed`. Not judged are nodes
 that were killed (their next start clears up), the scratch folder of one that runs a task, and stores in a
@@ -29,7 +28,7 @@ from typing import Any, Protocol, TypeVar
 from swarm.core.errors import SwarmError
 from swarm.core.ids import ObjectName, parse_object_path, short
 from swarm.exec.ipc.wheels import WHEEL_FILES
-from swarm.exec.ipc.withdrawal import CLAIM, START
+from swarm.exec.ipc.withdrawal import CLAIM
 from swarm.exec.isolation.sandbox import TEMPORARY
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
@@ -128,7 +127,7 @@ def _scratch_leaks(home: Home, folders: list[Path]) -> list[Path]:
     if counts is not None and len(folders) > counts["executors_now"]:
         return folders
     found: list[Path] = []
-    for path in [path for folder in folders for path in _listed(folder) if path.name not in (CLAIM, START)]:
+    for path in [path for folder in folders for path in _listed(folder) if path.name != CLAIM]:
         if path.name == "work":
             found += _listed(path)
         elif path.name.partition("-")[0] not in _OF_EXECUTORS and not path.name.startswith("own-"):

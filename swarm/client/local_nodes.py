@@ -101,7 +101,7 @@ class LocalNodes:
             from swarm.net.security.invitation import Invitation, new_secret  # slow, and now beside theirs
 
             secret = new_secret()
-            self.invitation = Invitation(secret, None, f"local-{short(secret[:3])}", [])
+            self.invitation = Invitation(secret, None, f"local-{short(secret[:3])}", [], uses_multicast=False)
             self.ready = []
             for some in (range(1), range(1, self._count)):
                 for number in some:

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Final, cast, final
 
 from swarm.core.effects import Persist
-from swarm.core.errors import DecodeError
+from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import Address, ObjectName, short
 from swarm.core.machines import ISOLATES, TRUSTS, key_id, machine_tags
 from swarm.core.quorums import STRICT
@@ -130,12 +130,19 @@ class Assembly:
         self._exit.callback(lock.release)
         self.home.ready.unlink(missing_ok=True)
         self.settings: Settings = settings_in(self.home, self.options)
-        self.mesh: MeshChoice = choose_mesh(
-            self.home, invitation_text, self.options.new, self.settings.quorum
-        )
+        chosen = choose_mesh(self.home, invitation_text, self.options.new, self.settings.quorum)
+        own = chosen.invitation.placed(chosen.invitation.addresses, self.settings.use_multicast)
+        self.mesh: MeshChoice = chosen._replace(invitation=own)
         echo = sys.stderr if self.options.foreground else None
         self.log: Log = Log(self.home.log, echo, self.options.log_json)
         self._exit.callback(self.log.close)
+        try:
+            self._make_parts()
+        except SwarmError as error:  # under a supervisor, standard error goes elsewhere
+            self.log.event("daemon_failed", {"error": str(error)})
+            raise
+
+    def _make_parts(self) -> None:
         self.key: NodeKey = NodeKey.load_or_create(self.home.root)
         self.sealer: Sealer = Sealer(MeshKeys(self.mesh.invitation.secret), self.key.node_id)
         self.keys: KeyService = KeyService(self.home, self.key, self.mesh.invitation, self.sealer, self.log)

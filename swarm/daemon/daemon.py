@@ -56,7 +56,7 @@ from swarm.home.directory import write_private
 from swarm.home.guests import Doorkeeper, make_guest_home
 from swarm.home.json_text import to_json
 from swarm.home.logs import Log
-from swarm.home.mesh_file import MeshIsNear, keep_mesh
+from swarm.home.mesh_file import MeshIsNear, keep_mesh, uses_multicast
 from swarm.home.options import DaemonOptions, parse_arguments
 from swarm.home.start_report import StartReport, begin_again, first_error, read_invitation
 from swarm.net.peers import PeerLinks
@@ -460,7 +460,7 @@ class Daemon:
         nursery.start_soon(parts.scrubber.run)
         nursery.start_soon(ResultCache(parts).run)
         nursery.start_soon(self._control.relay.run)
-        if parts.mesh.is_new_here:
+        if parts.mesh.is_new_here or uses_multicast(parts.home) != parts.settings.use_multicast:
             keep_mesh(parts.home, parts.mesh.invitation, parts.mesh.invitation.addresses)
         keep_options(parts.home.options, parts.options)
         make_guest_home(

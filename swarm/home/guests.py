@@ -21,8 +21,7 @@ from swarm.core.ids import Address
 from swarm.exec.isolation.limits import ISOLATED, Limits
 from swarm.exec.isolation.usage import descends_from, is_confined
 from swarm.home.directory import MODE_DIRECTORY, Home, write_private
-from swarm.net.security.invitation import ADDRESS_COUNT_MAX, Invitation
-from swarm.net.security.keys import MeshKeys
+from swarm.net.security.invitation import Invitation
 
 _CREDENTIALS: Final = struct.Struct("3i")
 """Process, user and group of a peer, as SO_PEERCRED tells them."""
@@ -54,8 +53,7 @@ def renew_guest_login(home: Home, invitation: Invitation) -> None:
 
 
 def _write_login(home: Home, invitation: Invitation, addresses: list[Address]) -> None:
-    credentials = MeshKeys(invitation.secret).client_credentials()
-    login = Invitation(b"", credentials, invitation.mesh, addresses[:ADDRESS_COUNT_MAX])
+    login = invitation.for_client().placed(addresses)
     write_private(Home(home.guests).login, login.to_text() + "\n")
 
 

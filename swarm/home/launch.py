@@ -29,7 +29,8 @@ from swarm.home.directory import CAN_RUN_NODES, Home, other_machine, read_json_f
 from swarm.home.options import NEXT_NODE, DaemonOptions
 
 START_TIMEOUT_S: Final = 60.0
-STOP_TIMEOUT_S: Final = 25.0
+STOP_TIMEOUT_S: Final = 40.0
+"""A daemon that stops may wait 29 s for others, and syncs its results last."""
 EXIT_TIMEOUT_S: Final = 2.0
 _DAEMON: Final = ("-P", "-m", "swarm.daemon")
 _POLL_S: Final = 0.02
@@ -398,7 +399,10 @@ def _last_words(home: Home) -> str:
             lines = file.read().decode("utf-8", "replace").strip().splitlines()
     except OSError:
         return "no reason known"
-    return lines[-1] if lines else "no reason known"
+    last = lines[-1] if lines else "no reason known"
+    with contextlib.suppress(ValueError, KeyError, TypeError):  # it is no event of a failure
+        return str(json.loads(last)["error"])
+    return last
 
 
 def _signal(pid: int, number: int) -> None:

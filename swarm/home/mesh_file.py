@@ -96,6 +96,12 @@ def keep_mesh(home: Home, invitation: Invitation, addresses: list[Address]) -> N
     renew_guest_login(home, invitation)
 
 
+def uses_multicast(home: Home) -> bool:
+    """Return what the home's file of the mesh tells its clients; raises StorageError if that is damaged."""
+    kept = _kept(home)
+    return kept is None or kept.uses_multicast
+
+
 def read_ring(home: Home) -> bytes:
     """Return what `write_ring` kept, b"" when there is nothing; damaged bytes as they are."""
     try:

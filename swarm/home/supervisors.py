@@ -27,7 +27,7 @@ from typing import Final, Protocol, final
 
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.home.directory import Home, read_or_empty, running_pid
-from swarm.home.launch import source_folder, stop_daemon
+from swarm.home.launch import STOP_TIMEOUT_S, source_folder, stop_daemon
 from swarm.home.options import LAUNCHD_VARIABLE, RESTING_CODES
 
 SERVICE: Final = "swarm"
@@ -217,7 +217,7 @@ class SystemdUnit(Supervisor):
             f"RestartPreventExitStatus={' '.join([str(code) for code in RESTING_CODES[1:]])}",
             "Delegate=yes",  # so that the node can bound its tasks by control groups
             "KillMode=mixed",
-            "TimeoutStopSec=20",
+            f"TimeoutStopSec={STOP_TIMEOUT_S:.0f}",
             "",
             "[Install]",
             f"WantedBy={'multi-user' if self._user else 'default'}.target",
@@ -314,7 +314,7 @@ class LaunchAgent(Supervisor):
             "WorkingDirectory": "/",
             "RunAtLoad": True,
             "KeepAlive": {"SuccessfulExit": False},
-            "ExitTimeOut": 20,
+            "ExitTimeOut": int(STOP_TIMEOUT_S),
             "ProcessType": "Interactive",  # or launchd throttles heartbeats too; tasks yield by themselves
             "StandardErrorPath": str(self._home.log.absolute()),
         }
@@ -444,7 +444,7 @@ class TermuxService(Supervisor):
         _run("sv", "down", str(self._folder))
 
     def remove(self) -> None:
-        _run("sv", "-w", "20", "stop", str(self._folder))
+        _run("sv", "-w", f"{STOP_TIMEOUT_S:.0f}", "stop", str(self._folder))
         with _explained(self._folder):
             shutil.rmtree(self._folder)
 

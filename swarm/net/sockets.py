@@ -154,6 +154,7 @@ def _bound(family: socket.AddressFamily, kind: socket.SocketKind, host: str, por
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         if kind == socket.SOCK_STREAM:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            limit_segments(sock, host)  # for clients on macOS and Windows, which cannot do that themselves
         else:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _UDP_BUFFER_BYTES)
         sock.bind(sockaddr)

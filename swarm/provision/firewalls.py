@@ -31,7 +31,8 @@ def how_to_open(port: int, protocol: str = "tcp") -> str:
     if sys.platform == "win32":
         return (
             "run this as administrator: netsh advfirewall firewall add rule name=swarm dir=in action=allow "
-            f"protocol={protocol} localport={port}"
+            f"protocol={protocol} localport={port}; if you once cancelled Windows' prompt for Python, also "
+            "delete Python's block rules under Inbound Rules in wf.msc, since they outrank it"
         )
     elif sys.platform == "darwin":  # noqa: RET505 - mypy checks only the branch of its platform
         return "allow Python under System Settings > Network > Firewall > Options"

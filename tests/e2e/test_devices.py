@@ -190,6 +190,15 @@ def test_a_restart_changes_options_in_the_same_process(host):
     assert "shelf" in devices(node)["node"]["tags"]
 
 
+def test_a_failed_restart_names_its_cause_under_a_supervisor(host):
+    (node, other), _ = start(host, node=(), other=())
+    finished_well(on(node, "stop"))
+    on(node, "join", "--foreground")  # whose standard error is not the node's log
+    wait_for(node.home.ready.exists, what="its start")
+    code, _, errors = finished(on(node, "join", "--restart", "--port", str(other.ready["port"])))
+    assert (code, "is in use" in errors, '"event"' in errors) == (1, True, False), errors
+
+
 @pytest.mark.parametrize("can_move", [True, False])
 def test_a_drain_moves_a_script_that_only_waits_or_says_what_it_waits_for(host, can_move):
     (worker, *hosts), _ = start(host, worker=(), left=("--tag", "scripts"), right=("--tag", "scripts"))

@@ -54,9 +54,9 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
             "sleep 9 & kill $!": False,
             f"kill -CONT {os.getpid()}": True,
             f"echo > /dev/tcp/127.0.0.1/{server.getsockname()[1]}": True,
-            f"echo text >&2; until [ -L {SCRATCH}/{CLAIM} ]; do sleep 0.1; done": True,
+            f"echo text >&2; until [ -f {SCRATCH}/{CLAIM} ]; do sleep 0.1; done": True,
         }
-        scripts = [f"{one}; [ -L {SCRATCH}/{CLAIM} ] && echo True || echo False" for one in effects]
+        scripts = [f"{one}; [ -f {SCRATCH}/{CLAIM} ] && echo True || echo False" for one in effects]
         code, out, err = finished(start_map(node, flags, *scripts))
     assert (code, out.split()) == (0, list(map(str, effects.values()))), err
     assert not list((node.host.folder / "project").rglob(f"*{CLAIM}"))
@@ -65,7 +65,7 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
 @both_kinds
 def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path):
     wait = f"mkfifo {SCRATCH}/go; read < {SCRATCH}/go; rm {SCRATCH}/go"
-    client = start_map(node, flags, f"[ -L {SCRATCH}/{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
+    client = start_map(node, flags, f"[ -f {SCRATCH}/{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
 
     def homes():
         return [Path(at) for at, names, _ in os.walk(node.home.root) if WAITS in names]
@@ -75,6 +75,7 @@ def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path
     assert not withdraw(home), "it only waits"
     (home / WAITS).rmdir()
     assert withdraw(home)
+    assert [path.name for path in home.glob(".swarm-*") if not path.exists()] == [], "no link dangles"
     (home / "go").write_text("\n")
     # The node knows nothing of this withdrawal, so each attempt fails in the same executor.
     assert (finished(client)[0] != 0, (tmp_path / "a").exists()) == (True, False)

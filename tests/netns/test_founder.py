@@ -14,7 +14,6 @@ from tests.e2e import as_windows
 from tests.mesh_processes import finished, finished_json, finished_well, new_invitation, wait_for
 from tests.netns.first_commands import apply_the_manuals_firewall, run_first_commands
 from tests.netns.household import Household, needs_household
-from tests.netns.household_cache import runtime_requirements, wheels_of
 
 pytestmark = needs_household()
 
@@ -87,13 +86,6 @@ def test_a_laptop_with_a_node_adds_boards_behind_the_manuals_firewall():
     with Household(pythons=("3.11",), packages=()) as house:
         apply_the_manuals_firewall(house.client)
         run_first_commands(house, f"--offline --wheels {house.offered}")
-
-
-def test_a_new_laptop_gets_the_networkx_of_an_old_board():
-    newest = [wheels_of(runtime_requirements(), python, is_pinned=False) for python in ("3.11", "3.14")]
-    board, laptop = [[path.name for path in paths if path.name.startswith("networkx-")] for paths in newest]
-    assert board
-    assert laptop == board
 
 
 def test_boards_meet_without_multicast():

@@ -1,7 +1,11 @@
 """A board works behind a path that silently drops large packets, whether it leads or not."""
 
+import contextlib
+import socket
+
 import pytest
 
+from swarm.net.sockets import PACKET_SIZE_MAX, open_sockets
 from tests.netns.boards import Boards, needs_boards
 from tests.netns.lab import ip
 
@@ -35,3 +39,9 @@ def test_output_and_values_cross_the_narrowest_path(house, is_leader):
     assert house.run(ECHO.format(name=far.name)) == "True"
     for host in house.lab.hosts:
         assert "counter packets 0 " in host.run("nft", "list", "ruleset"), "no packet was too large"
+
+
+def test_a_node_limits_the_packets_of_a_client_that_cannot():
+    sockets = open_sockets(0)
+    with contextlib.closing(sockets), socket.create_connection(sockets.local_address()) as client:
+        assert client.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) < PACKET_SIZE_MAX

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import json
+import os
+import sys
 from typing import Any
 
 import pytest
 
+from swarm.client.connection.locate import find_reach
 from swarm.daemon.discovery.peer_scan import LOOK_INTERVAL_S
 from swarm.daemon.discovery.statistics import QUIET_INTERVALS
 from swarm.gossip.config import GossipConfig
-from swarm.net.security.invitation import new_secret
+from swarm.net.security.invitation import Invitation, new_secret
 from tests.mesh_processes import (
     Node,
     agreed_leader,
     events,
+    finished,
     finished_json,
     finished_well,
     new_invitation,
@@ -87,6 +91,25 @@ def test_a_remembered_address_alone(lab: Lab) -> None:
         host.block(*EVERYBODY)
     nodes[1].join()
     whole(nodes)
+
+
+def test_a_client_multicasts_only_if_its_node_does(lab: Lab) -> None:
+    loud, quiet = lab.nodes(("loud", "quiet"))
+    quiet.options += ["--no-multicast"]
+    loud.join("--new")
+    quiet.join(loud.ask("invite")["invitation"])
+    client = lab.host()
+
+    def finds_the_mesh(inviter, *variables):
+        invitation = Invitation.from_text(inviter.ask("invite", {"client": True})["invitation"]).placed([])
+        home = f"SWARM_HOME={client.folder / os.urandom(4).hex()}"
+        command = [sys.executable, "-m", "swarm", "nodes", "--mesh", invitation.to_text()]
+        return finished(client.spawn("env", home, *variables, *command))[0] == 0
+
+    assert finds_the_mesh(loud)
+    assert not finds_the_mesh(quiet)
+    assert not finds_the_mesh(loud, "SWARM_NO_MULTICAST=1")
+    assert not find_reach(home=quiet.home.root).uses_multicast
 
 
 def test_a_scan_alone(lab: Lab) -> None:

@@ -34,6 +34,8 @@ async def discover(reach: Reach) -> list[Address]:
     sealer = None if reach.keys is None else Sealer(reach.keys, identity)
     hello = pack_frame(CLIENT_HELLO, Stamp(identity, NO_BALLOT, 0), [])
     remembered = reach.remembered_addresses()
+    if not (reach.uses_multicast or remembered):
+        return []
     found: dict[Address, None] = {}
 
     def on_packet(datagram: bytes, source: Address) -> None:
@@ -51,7 +53,7 @@ async def discover(reach: Reach) -> list[Address]:
     try:
         for listener in sockets.tcp:
             listener.close()
-        endpoint = UdpEndpoint(sockets, on_packet, lambda _address: None)
+        endpoint = UdpEndpoint(sockets, on_packet, lambda _address: None, use_multicast=reach.uses_multicast)
         async with trio.open_nursery() as nursery:
             listening = nursery.cancel_scope
             await nursery.start(endpoint.run)

@@ -36,6 +36,7 @@ class Reach:
 
     Attributes:
         credentials: who the client is to the nodes.
+        uses_multicast: whether it may call the local network when no address answers.
         addresses: nodes to try, best first.
         keys: of the mesh, None for the holder of a client invitation, who cannot send datagrams.
         mesh: the mesh's name.
@@ -62,6 +63,8 @@ class Reach:
         known = [] if self.known_nodes is None else self.known_nodes.read()
         self.addresses: Final = list(dict.fromkeys([*addresses, *invitation.addresses, *known]))
         self.mesh: Final = invitation.mesh
+        is_switched_off = os.environ.get("SWARM_NO_MULTICAST", "").lower() in ("1", "true")
+        self.uses_multicast: Final = invitation.uses_multicast and not is_switched_off
         self.origin: Final = origin
         self.file: Final = file
         self._text: Final = invitation.to_text()

@@ -31,12 +31,12 @@ ERROR: Final = "!"
 def announce_stop(home: Path) -> None:
     """On the node: let the executor's watcher and a script's sessions know that the task is stopped."""
     with contextlib.suppress(OSError):
-        (home / STOP).symlink_to("stop")
+        (home / STOP).touch(exist_ok=False)  # which follows no link
 
 
 def is_stop_announced(home: Path) -> bool:
     """Return whether :func:`announce_stop` was called."""
-    return bool(_read(home / STOP))
+    return os.path.lexists(home / STOP)
 
 
 def request_snapshot(home: Path, token: str, subject: str) -> str:

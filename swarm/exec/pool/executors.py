@@ -577,7 +577,8 @@ class ExecutorPool:
             self._kill_garbled(link, error)
 
     async def _withdraw(self, link: ExecutorLink, handle: int, is_starting: bool) -> None:
-        if link.running()[0] == handle and withdraw(link.home, is_starting):
+        is_too_late = is_starting and link.has_started
+        if link.running()[0] == handle and not is_too_late and withdraw(link.home, is_starting):
             link.withdrawn = handle
             self._on_frame(link.executor, [[WITHDRAWN, handle]])
 

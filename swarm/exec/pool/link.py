@@ -22,6 +22,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, AttemptKey
 from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.ipc.permits import PermitPipe
+from swarm.exec.ipc.withdrawal import end_start
 from swarm.exec.pool.cgroups import ExecutorGroup
 from swarm.exec.pool.pins import pins_in
 from swarm.exec.pool.watchdog import NOTHING_ASKED, Asked
@@ -104,6 +105,7 @@ class ExecutorLink:
             of the ERROR_ kinds).
         held: handle of the task for which it stands still (`swarm.exec.pool.cpu_throttle`), 0 for none.
         withdrawn: likewise of its last command, if that may have no effect (`swarm.exec.ipc.withdrawal`).
+        has_started: it has begun its first task.
         wants_grace: it has to stop something, or to store files, before it is killed.
         has_told_grace: the frames being delivered say so, or that it has stopped.
         is_terminated: it was sent SIGTERM for that.
@@ -125,6 +127,7 @@ class ExecutorLink:
         self.is_open = True
         self.scope = trio.CancelScope()
         self.held = self.withdrawn = 0
+        self.has_started = False
         self.wants_grace = self.has_told_grace = self.is_terminated = False
         self.process: ExecutorTask | None = None
         self.members: object = None
@@ -426,6 +429,9 @@ class ExecutorLink:
                     self._tail = b""
             elif kind == OUTPUT and frame[2] not in (STREAM_PROGRESS, STREAM_ITEMS, STREAM_SCRIPT):
                 self._remember(frame[1], frame[3])
+            elif kind == STARTED:
+                self.has_started = True
+                end_start(self.home)
             elif kind == GRACE:
                 self.has_told_grace = True
                 self.wants_grace = frame[1] != 0 and (self._asked[-1][1].is_process or self.is_terminated)

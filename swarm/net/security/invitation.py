@@ -50,9 +50,10 @@ class Invitation(Record):
         addresses: where members were when it was written, at most 8.
         number: how many rotations of the key made the secret; 0 in a client's invitation.
         quorum: what the mesh is, one of `QUORUMS`; a client's invitation does not say.
+        uses_multicast: whether the node that wrote it does, so that its clients may too.
     """
 
-    __slots__ = ("addresses", "credentials", "mesh", "number", "quorum", "secret")
+    __slots__ = ("addresses", "credentials", "mesh", "number", "quorum", "secret", "uses_multicast")
 
     def __init__(
         self,
@@ -62,6 +63,7 @@ class Invitation(Record):
         addresses: list[Address],
         number: int = 0,
         quorum: str = AVAILABLE,
+        uses_multicast: bool = True,
     ) -> None:
         if (credentials is None) == (secret == b""):
             raise ConfigError("an invitation holds either a secret or a client's credentials")
@@ -77,9 +79,11 @@ class Invitation(Record):
         self.addresses: Final = addresses[:ADDRESS_COUNT_MAX]
         self.number: Final = number
         self.quorum: Final = quorum
+        self.uses_multicast: Final = uses_multicast
 
     def fields(self) -> tuple[object, ...]:
-        return (self.secret, self.credentials, self.mesh, self.addresses, self.number, self.quorum)
+        identity = (self.secret, self.credentials, self.mesh)
+        return (*identity, self.addresses, self.number, self.quorum, self.uses_multicast)
 
     def __repr__(self) -> str:
         return f"Invitation(mesh={self.mesh!r}, is_client={self.is_client}, addresses={self.addresses!r})"
@@ -91,22 +95,27 @@ class Invitation(Record):
 
     def renewed(self, secret: bytes, number: int) -> Invitation:
         """Return the invitation to the same mesh after a rotation of its key."""
-        return Invitation(secret, None, self.mesh, self.addresses, number, self.quorum)
+        return Invitation(secret, None, self.mesh, self.addresses, number, self.quorum, self.uses_multicast)
 
-    def placed(self, addresses: list[Address]) -> Invitation:
-        """Return the invitation to the same mesh with other addresses to try."""
-        return Invitation(self.secret, self.credentials, self.mesh, addresses, self.number, self.quorum)
+    def placed(self, addresses: list[Address], uses_multicast: bool | None = None) -> Invitation:
+        """Return the invitation to the same mesh with other addresses to try, or another node's setting."""
+        may_call = self.uses_multicast if uses_multicast is None else uses_multicast
+        return Invitation(
+            self.secret, self.credentials, self.mesh, addresses, self.number, self.quorum, may_call
+        )
 
     def for_client(self) -> Invitation:
         """Return a new client's invitation to the mesh whose secret this one holds."""
-        return Invitation(b"", MeshKeys(self.secret).client_credentials(), self.mesh, self.addresses)
+        credentials = MeshKeys(self.secret).client_credentials()
+        return Invitation(b"", credentials, self.mesh, self.addresses, uses_multicast=self.uses_multicast)
 
     def to_text(self) -> str:
         """Return the text that people pass on. A secret."""
+        last: list[object] = [] if self.uses_multicast else [False]
         if self.credentials is None:
             more: list[object] = [self.number] if self.number else []
-            if self.quorum != AVAILABLE:
-                more = [self.number, self.quorum]
+            if self.quorum != AVAILABLE or last:
+                more = [self.number, self.quorum, *last]
             return _armour(NODE_PREFIX, pack([self.secret, self.mesh, self.addresses, *more]))
         authority_key = certificates.public_key_of(self.credentials.authority)
         fields = [
@@ -116,6 +125,7 @@ class Invitation(Record):
             certificates.signature_of(self.credentials.authority),
             self.mesh,
             self.addresses,
+            *last,
         ]
         return _armour(CLIENT_PREFIX, pack(fields))
 
@@ -134,9 +144,12 @@ class Invitation(Record):
                 mesh, places = body.take_text(), _take_addresses(body)
                 number = body.take_int() if body.has_more() else 0
                 quorum = body.take_text() if body.has_more() else AVAILABLE
-                return cls(secret, None, mesh, places, number, quorum)
+                return cls(
+                    secret, None, mesh, places, number, quorum, not body.has_more() or body.take_bool()
+                )
             credentials = _take_credentials(body)
-            return cls(b"", credentials, body.take_text(), _take_addresses(body))
+            mesh, places = body.take_text(), _take_addresses(body)
+            return cls(b"", credentials, mesh, places, uses_multicast=not body.has_more() or body.take_bool())
         except DecodeError as error:
             raise ConfigError(f"the invitation's content is wrong: {error}") from None
 

@@ -14,7 +14,7 @@ from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.ids import ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.ipc.variables import PRIORITY_VARIABLE
-from swarm.exec.ipc.withdrawal import CLAIM, START
+from swarm.exec.ipc.withdrawal import CLAIM
 from swarm.exec.isolation.limits import Limits
 from swarm.exec.isolation.sandbox import TEMPORARY
 from swarm.exec.pool.executors import ExecutorPool
@@ -112,11 +112,7 @@ class Harness:
 
     def left_behind(self) -> list[str]:
         """Return what is in the scratch folder of the first executor; temporary files stay until it ends."""
-        return [
-            path.name
-            for path in (self.scratch / "0-1").iterdir()
-            if path.name not in (TEMPORARY, CLAIM, START)
-        ]
+        return [path.name for path in (self.scratch / "0-1").iterdir() if path.name not in (TEMPORARY, CLAIM)]
 
     def task(
         self,

@@ -165,7 +165,7 @@ def test_termux_runs_the_node_with_a_wake_lock(home: Home, tmp_path: Path, calle
         "termux-wake-unlock ",
         f"sv down {folder}",
         "termux-wake-unlock ",
-        f"sv -w 20 stop {folder}",
+        f"sv -w 40 stop {folder}",
     ]
 
 

@@ -56,6 +56,12 @@ def test_any_name_and_addresses_come_back(mesh: str, addresses: list[tuple[str, 
     assert len(invitation.addresses) <= ADDRESS_COUNT_MAX
 
 
+def test_that_a_node_does_not_multicast_comes_back() -> None:
+    quiet = Invitation(SECRET, None, "home", []).placed(ADDRESSES, uses_multicast=False)
+    for invitation in (quiet, quiet.for_client(), quiet.renewed(SECRET, 2), quiet.placed([])):
+        assert not Invitation.from_text(invitation.to_text()).uses_multicast
+
+
 def test_white_space_and_capitals_do_no_harm() -> None:
     invitation = Invitation(SECRET, None, "home", ADDRESSES)
     text = invitation.to_text().upper()
