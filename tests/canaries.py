@@ -12,7 +12,10 @@ from pathlib import Path
 
 PREFIX = "made-up-"
 _DEPTH_MAX = 3
-_ZLIB_OR_ZIP = re.compile(rb"[\x18\x28\x38\x48\x58\x68\x78]|PK\x03\x04")
+_PAIRS = [bytes([window, flags]) for window in range(0x18, 0x79, 0x10) for flags in range(256)]
+_ZLIB_HEADERS = [pair for pair in _PAIRS if not (int.from_bytes(pair) % 31 or pair[1] & 0x20)]
+_ZIP = b"PK\x03\x04"
+_ZLIB_OR_ZIP = re.compile(b"|".join(map(re.escape, [*_ZLIB_HEADERS, _ZIP])))
 _ZIP_HEADER = struct.Struct("<26xHH")
 
 
@@ -22,10 +25,10 @@ def _unpacked(data):
     for found in _ZLIB_OR_ZIP.finditer(data):
         start, bits = found.start(), zlib.MAX_WBITS
         with contextlib.suppress(zlib.error, struct.error):
-            if len(found[0]) > 1:
+            if found[0] == _ZIP:
                 start += _ZIP_HEADER.size + sum(_ZIP_HEADER.unpack_from(data, start))
                 bits = -bits
-            elif start < end or int.from_bytes(data[start : start + 2]) % 31:  # zlib's own check
+            elif start < end:
                 continue
             unpacker = zlib.decompressobj(bits)
             piece = view[start : start + 1_000_000]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, final
@@ -16,6 +17,7 @@ from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
 from swarm.client.specs.pickling.shared_objects import may_share
 from swarm.client.specs.pickling.snapshots import Batch, LazyBatch, Snapshots
+from swarm.client.specs.signatures import password_position
 from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.sent_modules import SentModules, sending
@@ -210,6 +212,8 @@ class Submitter:
         data, python, is_constant, *_ = snapshots.take(function, outputs, batch)
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
+        if password_position(function) < sys.maxsize:
+            return None  # its calls pass that by name
         if (job.writes or job.builder.returned) and options.retries:
             return None  # a range succeeds with the files of a call that fails in it
         options = pinned_to_python(options, python) if python else options

@@ -23,14 +23,26 @@ _CREDENTIAL: Final = (
 )
 """Unlike `_NAME`, it leaves out the words that programs use for other things, such as ``key``."""
 _ARGUMENT: Final = rf"(?i)(?:(?:{_CREDENTIAL})s?|(?<![a-z])(?:token|pwd|pass|auth|authorization))\d*$"
-_KNOWN_KEY: Final = (
-    r"\b(?:gh[pousr]_|github_pat_|glpat-|[sr]k_live_|sk-|xox[abp]-|hf_|pypi-)(?=[\w-]*\d)[\w-]{20}"
+_KEY_PREFIXES: Final = (
+    "ghp_",
+    "gho_",
+    "ghs_",
+    "github_pat_",
+    "glpat-",
+    "sk_live_",
+    "sk-",
+    "xoxb-",
+    "hf_",
+    "pypi-",
 )
+_KNOWN_KEY: Final = rf"\b(?:{'|'.join(_KEY_PREFIXES)})(?=[\w-]*\d)[\w-]{{20}}"
 _VALUE: Final = rf"(?i)://[^/\s:]*:[^/\s]*@|PRIVATE KEY|password=|{_KNOWN_KEY}"
 _TEXT: Final = (
     rf"""(?:{_CREDENTIAL}|token(?=\W+[\w.-]{{20}}))["']?[ \t]*[:=][ \t]*["']?(?!false\b)[^\s"'$<{{\[,]{{5}}"""
     rf"|://[^/\s:]*:[^/\s$]+@|{_KNOWN_KEY}"
 )
+_TEXT_WORDS: Final = ("secret", "credential", "pass", "token", "key", "@", *_KEY_PREFIXES)
+"""A text that `_TEXT` matches has one of these, which are much quicker to look for."""
 _ASSIGNMENT: Final = (
     r"(?<![\w-])(--[\w-]+ (?!-)|[\w-]+(?:=|: (?:Bearer |Basic )?))(?=(\"[^\"]*\"|'[^']*'|[^\s&;]+))"
 )
@@ -71,7 +83,8 @@ def named_like_secrets(paths: Collection[str]) -> list[str]:
 
 def has_password(settings: str) -> bool:
     """Return whether the text of a settings file gives a password, a token or a URL with a password."""
-    return re.search(_TEXT, settings.lower()) is not None
+    text = settings.lower()
+    return any([word in text for word in _TEXT_WORDS]) and re.search(_TEXT, text) is not None
 
 
 def names_password(data: bytes) -> bool:

@@ -54,6 +54,7 @@ from swarm.serialization.imports import Imports
 from swarm.serialization.instances import reduce_instance
 from swarm.serialization.lazy_imports import resolve_for, resolve_variables
 from swarm.serialization.modules.needed_modules import needs_of_function
+from swarm.serialization.modules.secret_variables import CopiedSecrets
 from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT, imported_class
 from swarm.serialization.source.python_needs import PYTHON_VERSION, note_cause, stricter_python
@@ -132,6 +133,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
         self._cells = EmptyCells()
+        self._secrets = CopiedSecrets()
         self._sent = (sent := SENT.get()) and Imports(sent, self.dump_apart, self.needs)
 
     def reducer_override(self, item: Any) -> Any:
@@ -169,7 +171,9 @@ class ByValuePickler(cloudpickle.Pickler):
         if is_installed(module):
             self.needs.add(module.__name__)
             return MOVED[id(module)].__reduce__() if id(module) in MOVED else NotImplemented
-        state = self._unfinished.without_waiting(module_state(vars(module)), setattr, module)
+        variables = module_state(vars(module))
+        self._secrets.withhold_from(module, variables)
+        state = self._unfinished.without_waiting(variables, setattr, module)
         return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
 
     def _reduce_function(self, function: FunctionType) -> Any:
@@ -191,6 +195,8 @@ class ByValuePickler(cloudpickle.Pickler):
             used |= dict.fromkeys(late, self._sent and self._sent.late_variables_of(function))
         if self._sent is not None and (secrets := self._sent.secrets_named_by(function)):
             used[LATE] = secrets
+        if setters := self._secrets.settle(function, used):
+            used[f"secrets of {function.__qualname__}"] = setters
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
         if first.get("__name__") != "__main__" or is_shared(function.__globals__):

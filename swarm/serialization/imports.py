@@ -13,15 +13,15 @@ import re
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType
+from types import FunctionType, ModuleType
 from typing import Any, Final, final
 
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SwarmError
-from swarm.formats.secrets import is_password, looks_secret, names_password, secret_values
 from swarm.serialization.hidden_globals import late_modules
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.serialization.modules.secret_variables import SecretVariables, may_be_secret, parts_of
 from swarm.serialization.namespaces import is_special
 from swarm.serialization.sent_modules import (
     UNSENT,
@@ -41,8 +41,6 @@ from swarm.serialization.stand_ins import Sentinel, StandIn
 _CACHED: Final = type(functools.lru_cache(len))
 _DEFINITIONS: Final = (ModuleType, FunctionType, _CACHED, Sentinel)
 _SMALL_BYTES: Final = 16 * 1024
-_WRAPPED: Final = ("__wrapped__", "__func__", "func", "fget", "fset")
-"""Where decorators, methods and properties keep their functions."""
 
 
 @final
@@ -61,8 +59,7 @@ class Imports:
         self._dump = dump
         self._visited: dict[object, object] = {}
         self._late: set[str] = set()
-        self._referred: list[object] = []  # what the pickle itself refers to
-        self._withheld: list[Variable] = []  # secrets that nothing has named so far
+        self._secrets: Final = SecretVariables[Variable]()
 
     def reduce(self, item: Any) -> Any:
         """Return how to import a module, a function or a class; NotImplemented if it cannot be imported."""
@@ -82,8 +79,8 @@ class Imports:
 
     def secrets_named_by(self, function: FunctionType) -> StandIn | None:
         """Note a function that is pickled by value; return what sets the withheld secrets that it names."""
-        self._referred.append(function)
-        named = self._take_named()
+        self._secrets.refer_to(function)
+        named = self._secrets.take_named()
         return StandIn(with_variables, None, named) if named else None
 
     def small_variables_of(self, module: ModuleType) -> list[Variable]:
@@ -101,7 +98,7 @@ class Imports:
             if name not in self._late:
                 # Pickled apart, since loading a variable imports its module.
                 apart = Imports(self.modules, self._dump, set())
-                apart._referred = [function]
+                apart._secrets.refer_to(function)
                 apart._late = self._late = {*self._late, name}
                 found.append(late_variable(name, apart._variables(module)))
         return found
@@ -126,12 +123,12 @@ class Imports:
         """Return the variables of sent modules and classes that something reaches, once in a pickle."""
         found: list[Variable] = []
         waiting = [first] if self._dump else []
-        self._referred += waiting
+        self._secrets.refer_to(first)
         for item in waiting:
             if id(item) in self._visited:
                 continue
             self._visited[id(item)] = item
-            waiting += self._parts_of(item)
+            waiting += parts_of(item, self._is_sent)
             if type(item) is FunctionType and self._is_sent(item.__module__):
                 found += self._late_variables(item)
             owner, names = _variables_of(item)
@@ -142,67 +139,22 @@ class Imports:
                     waiting.append(value)
                     if not _is_imported_too(owner, name, value):
                         found += self._variable(reference, owner, name)
-        named = self._take_named()
+        named = self._secrets.take_named()
         marks = [(owner, UNSENT + name) for owner, name, *_ in named]
         return [variable for variable in found if variable[:2] not in marks] + named
-
-    def _take_named(self) -> list[Variable]:
-        """Return the withheld secrets whose names occur in the code that the pickle can reach by name."""
-        if not self._withheld:
-            return []
-        words: set[str] = set()
-        seen: set[int] = set()
-        waiting = list(self._referred)
-        for item in waiting:
-            if id(item) in seen:
-                continue
-            seen.add(id(item))
-            waiting += self._parts_of(item)
-            if type(item) is FunctionType:
-                words.update(_words_in(item.__code__))
-                waiting += [
-                    value for key, value in self._visited.items() if type(key) is tuple and key[1] in words
-                ]
-        named = [variable for variable in self._withheld if variable[1] in words]
-        self._withheld = [variable for variable in self._withheld if variable[1] not in words]
-        return named
 
     def _variable(self, reference: object, owner: Any, name: str, may_send: bool = True) -> list[Variable]:
         value = vars(owner)[name]
         if may_send and (data := self._pickled(value)):
             variable = (reference, name, data, self._roots_in(owner, data))
-            if not _holds_secret(name, value, data):
+            if not may_be_secret(name, value, data):
                 return [variable]
-            self._withheld.append(variable)
+            self._secrets.withhold(name, variable)
             return [(reference, UNSENT + name, pickle.dumps(kind_of_secret(value), 5), None)]
         if not isinstance(owner, ModuleType) or _assigns_itself(owner, name):
             return []
         kind = type(value).__name__ if may_send else kind_and_content(value)
         return [(reference, UNSENT + name, pickle.dumps(kind, 5), None)]
-
-    def _parts_of(self, item: Any) -> Iterator[object]:
-        """Yield the functions and classes that something leads to."""
-        kind = type(item)
-        if kind in (dict, list, tuple):  # such as a table of functions
-            yield from filter(callable, item.values() if kind is dict else item)
-        elif issubclass(kind, type):
-            yield from item.__bases__
-            yield from vars(item).values() if self._is_sent(item.__module__) else ()
-        elif kind is FunctionType:
-            for cell in item.__closure__ or ():
-                with contextlib.suppress(ValueError):  # it is empty
-                    yield from filter(callable, [cell.cell_contents])
-        elif kind in (
-            _CACHED,
-            staticmethod,
-            classmethod,
-            property,
-            functools.partial,
-            functools.cached_property,
-        ):
-            yield from filter(None, [getattr(item, name, None) for name in _WRAPPED])
-        elif self._is_sent(kind.__module__):
-            yield kind
 
     def _pickled(self, value: object) -> bytes:
         """Return the pickle of a variable; b"" if it has none, such as a lock, so that the node's stays."""
@@ -240,25 +192,6 @@ def own_variables(module: ModuleType) -> Iterator[tuple[Any, str]]:
             with contextlib.suppress(Exception):  # a lazy proxy may refuse to tell its class
                 if not _is_imported_too(owner, name, vars(owner)[name]):
                     yield owner, name
-
-
-def _holds_secret(name: str, value: object, data: bytes) -> bool:
-    """Return whether a variable may have a password or a key, given its pickle."""
-    if value is None or type(value) in (bool, int, float):
-        return False
-    if is_password(name) or (looks_secret("", value) if type(value) is str else names_password(data)):
-        return True
-    return any([os.fsencode(secret) in data for secret in secret_values()])
-
-
-def _words_in(code: CodeType) -> Iterator[str]:
-    """Yield the names and texts of some code and of the functions in it."""
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _words_in(constant)
-        elif isinstance(constant, str | tuple):
-            yield from re.findall(r"\w+", str(constant))
 
 
 def _is_small(value: object) -> bool:

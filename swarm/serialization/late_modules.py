@@ -15,6 +15,7 @@ from typing import Any, Final, NoReturn, final
 
 from swarm.core.errors import SerializationError
 
+UNNAMED_SECRET: Final = "secret that the task's code does not name"  # noqa: S105 - it is none
 IMPORTED_EVENT: Final = "swarm.imported"
 """The audit event for the end of an awaited module's import."""
 

@@ -25,7 +25,7 @@ from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, final
 from weakref import WeakKeyDictionary
 
-from swarm.serialization.late_modules import LATE_MODULES, Unsent
+from swarm.serialization.late_modules import LATE_MODULES, UNNAMED_SECRET, Unsent
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.stand_ins import StandIn
 
@@ -39,7 +39,6 @@ LATE: Final = "import "
 """Before the name of a module that a function imports in its body. No real variable has such a name."""
 UNSENT: Final = "unsent "
 """Before the name of a variable of which only the type's name could be sent."""
-_SECRET: Final = "secret that the task's code does not name ("  # noqa: S105 - it is none
 
 assignments: Final = [0]
 """How often this process has replaced a variable of an imported module or class."""
@@ -288,14 +287,14 @@ def kind_and_content(value: Any) -> str:
 def kind_of_secret(value: object) -> str:
     """Return what a node can compare of a secret. Its two bytes are too few to confirm a guess."""
     with contextlib.suppress(Exception):  # pickling runs the user's code
-        return f"{_SECRET}{digest(pickle.dumps(value, 5))[:2].hex()})"
-    return f"{_SECRET}unknown)"
+        return f"{UNNAMED_SECRET} ({digest(pickle.dumps(value, 5))[:2].hex()})"
+    return f"{UNNAMED_SECRET} (unknown)"
 
 
 def _mark_unsent(module: ModuleType, name: str, kind: str) -> None:
     """Make a variable unusable, unless the import has given it such a value too, as it does with a lock."""
     own = vars(module).get(name)
-    own_kind = kind_of_secret(own) if kind.startswith(_SECRET) else kind_and_content(own)
+    own_kind = kind_of_secret(own) if kind.startswith(UNNAMED_SECRET) else kind_and_content(own)
     if type(own).__name__ not in (kind, Unsent.__name__) and not own_kind.startswith(kind):
         setattr(module, name, Unsent(f"{module.__name__}.{name}", kind))
         _taken.setdefault(module, {})[name] = b""

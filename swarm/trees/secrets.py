@@ -1,7 +1,7 @@
 """The one filter for files: which may be private, so that they leave the computer only if they are asked for.
 
-Every way of sending asks `PrivateFiles`. `swarm.workspace.capture` applies the rules that need no content
-while it lists a folder.
+Every way of sending asks `PrivateFiles`. `swarm.workspace.capture` applies the quick rules while it lists
+a folder.
 """
 
 from __future__ import annotations
@@ -94,12 +94,19 @@ class PrivateFiles:
 
 def may_be_secret(name: str, path: str, size: int) -> bool:
     """Return whether a file is named like credentials, or has settings with a password."""
-    if named_like_secrets([name]):
-        return True
+    return bool(named_like_secrets([name])) or (is_settings(name, size) and holds_password(path))
+
+
+def is_settings(name: str, size: int) -> bool:
+    """Return whether a file is of a kind that `holds_password` understands."""
+    return 0 < size <= _SETTINGS_BYTES_MAX and name.lower().endswith(_SETTINGS)
+
+
+def holds_password(path: str) -> bool:
+    """Return whether a settings file has a password; False if it cannot be read."""
     with contextlib.suppress(OSError):
-        is_settings = size <= _SETTINGS_BYTES_MAX and name.lower().endswith(_SETTINGS)
         # Without its zero bytes, UTF-16 reads as ASCII.
-        return is_settings and has_password(read_bytes(Path(path)).replace(b"\0", b"").decode("latin-1"))
+        return has_password(read_bytes(Path(path)).replace(b"\0", b"").decode("latin-1"))
     return False
 
 

@@ -1,4 +1,4 @@
-"""Describing a folder without reading its files, and deciding what may leave the computer."""
+"""Describing a folder without reading its data, and deciding what may leave the computer."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from swarm.formats.secrets import named_like_secrets
 from swarm.trees.ignore_files import IGNORE_FILE, IGNORE_FILES, IgnoreRules, is_cache
 from swarm.trees.layout import steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, leads_to_private
+from swarm.trees.secrets import holds_password, is_settings
 from swarm.workspace import manifest
 from swarm.workspace.manifest import (
     HIDDEN,
@@ -33,6 +34,8 @@ from swarm.workspace.paths import is_filled
 
 WITHHELD_ENTRIES_MAX: Final = 20_000
 """Of one withheld folder. A larger one has no names inside, and looking into it fails the task."""
+_SETTINGS_COUNT_MAX: Final = 500
+"""So many are searched for passwords, those near the top first. Others are only if they would go ahead."""
 _LITTER: Final = (".git", ".swarm", ".cache", ".ipynb_checkpoints", ".DS_Store", ".directory", ".localized")
 _LITTER_PREFIXES: Final = (".swarm-", "._", ".Trash", ".Spotlight-", ".fseventsd")
 """With `_LITTER`, the hidden names that tools and file managers make for themselves."""
@@ -133,6 +136,7 @@ class Capture:
     def __init__(self, root: str, rules: Rules, watch: Callable[[str, str], object] | None = None) -> None:
         self._root, self._rules, self._watch = root, rules, watch
         self._folders: dict[str, _Folder] = {}
+        self._unread_count = _SETTINGS_COUNT_MAX
 
     def entries(self, used: int = 0) -> dict[str, Entry]:
         """Return everything below the folder; ConfigError if that is too much beside `used` other entries."""
@@ -360,9 +364,20 @@ class Capture:
         for name in closed if folder.public_count > 0 else ():
             if listing[name].state not in WITHHELD and composed(name) not in self._rules.named:
                 listing[name] = listing[name]._replace(state=PRIVATE)
-        for name in [] if self._rules.is_on_node else named_like_secrets(listing):
+        for name in [] if self._rules.is_on_node else self._may_be_secret(listing):
             if listing[name].size and not listing[name].state and composed(name) not in self._rules.named:
                 listing[name] = listing[name]._replace(state=ON_OPEN)
+
+    def _may_be_secret(self, listing: dict[str, Entry]) -> list[str]:
+        """Return the names that look like credentials, and the settings files with a password."""
+        found = named_like_secrets(listing)
+        if self._unread_count > 0 and len(listing) <= _SETTINGS_COUNT_MAX:
+            names = [
+                name for name, entry in listing.items() if not entry.state and is_settings(name, entry.size)
+            ]
+            self._unread_count -= len(names)
+            found += [name for name in names if holds_password(f"{self._root}/{name}")]
+        return found
 
 
 def _count_public(listing: dict[str, Entry]) -> int:

@@ -286,8 +286,10 @@ _MERGE = (
     "for path in list(out.glob('part*')):\n    path.unlink()"
 )
 STATE = {
-    "constant": Part("return SQUARES[i]", top="SQUARES = {n: n * n for n in range(99)}"),
-    "settings": Part("return shop_settings.PAGE + i", top="import shop_settings"),  # which has a secret
+    "constant": Part(
+        "return SQUARES[i] + shop_settings.PAGE",  # of a module that also has a secret
+        top="import shop_settings\nSQUARES = {n: n * n for n in range(99)}",
+    ),
     "memo": Part("return MEMO.setdefault(i % 4, 7 ** (i % 4))", top="MEMO = {}"),
     "lru-cache": Part(
         "return load(inputs / '0.txt')",
@@ -438,7 +440,7 @@ PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE | PATHS | TIMES | LINKS_AND_A
 
 PURE = (
     "read", "digest", "stat", "glob", "walk", "scandir", "exists", "mmap", "descriptor", "linecache",
-    "follow-link", "fallback", "constant", "settings", "dataclass", "seeded", "variable", "threads",
+    "follow-link", "fallback", "constant", "dataclass", "seeded", "variable", "threads",
 )  # fmt: skip
 """The parts that only compute a value, as the tasks of a script do."""
 

@@ -118,7 +118,8 @@ def test_a_module_keeps_the_secrets_that_no_task_names(project):
 with swarm.connect() as mesh:
     print(mesh.submit(rate).result(), mesh.submit(late_rate).result(), mesh.run_graph(alone(rate)).result())
     print(mesh.run_graph(alone(rate), reuse=True).result(), mesh.submit(computed, "SAME_PASSWORD").result())
-    print("config.SHOP to a secret" in str(mesh.submit(computed, "SHOP").exception()))
+    future = mesh.submit(computed, "SHOP")  # which only the owner's node can answer
+    print("config.SHOP to a secret" in str(future.exception()) or future.result() == config.SHOP.upper())
 """
     assert python(project, TASKS + unnamed, **variables) == "3 3 3\n3 AS IMPORTED\nTrue\n"
     assert canaries.on_nodes() == []
@@ -129,6 +130,61 @@ with swarm.connect() as mesh:
 """
     assert python(project, TASKS + named, **variables) == "3 24 3 24 27\n24\n"
     assert canaries.on_nodes() == ["SHOP_TOKEN"]
+
+
+def test_a_module_that_is_copied_keeps_the_secrets_that_no_task_names(project):
+    canaries = Canaries()
+    project.write({"config.py": SETTINGS})
+    variables = {"SHOP_TOKEN": canaries["SHOP_TOKEN"], "SWARM_SEND_PACKAGES": "0"}
+    source = """
+with swarm.connect(workspace=False) as mesh:
+    error = mesh.submit(computed, "SHOP").exception()
+    print(mesh.submit(rate).result(), "config.SHOP to a secret" in str(error))
+"""
+    assert (python(project, TASKS + source, **variables), canaries.on_nodes()) == ("3 True\n", [])
+    source = """
+def through(functions): return [function() for function in functions]
+with swarm.connect(workspace=False) as mesh:
+    print(mesh.submit(helped).result(), mesh.submit(through, [rate, direct]).result())
+"""
+    assert python(project, TASKS + source, **variables) == "24 [3, 24]\n"
+
+
+def test_a_pool_keeps_the_secrets_that_no_call_names(project, monkeypatch):
+    canaries = Canaries()
+    monkeypatch.setenv("SHOP_TOKEN", canaries["SHOP_TOKEN"])
+    source = """
+import multiprocessing, sys, config
+def rate(_): return config.RATE
+def direct(_): return len(config.SHOP)
+if __name__ == "__main__":
+    with multiprocessing.Pool(2) as pool:
+        print(set(pool.map(rate, range(9))))
+        if sys.argv[1:]:
+            print(len(pool.apply(config.log_in)), set(pool.map(direct, range(9))))
+"""
+    project.write({"config.py": SETTINGS, "main.py": source})
+    ran = project.run("python", "--remote", "main.py")
+    assert (ran.out, "of the work" in ran.err, canaries.on_nodes()) == ("{3}\n", True, []), ran.err
+    assert project.run("python", "--remote", "main.py", "more").out == "{3}\n24 {24}\n"
+
+
+def test_a_node_that_cannot_trace_fetches_no_secrets(project):
+    canaries = Canaries()
+    project.write(canaries.files() | {"a": canaries["control"]})
+    project.run("submit", "--env", "SWARM_WATCH_OPENS=0", "--command", "--", "true")
+    assert canaries.on_nodes() == ["control"]
+
+
+@pytest.mark.parametrize("words", [["cron", "add", "hourly", "0 * * * *"], ["service", "run", "server"]])
+def test_a_schedule_or_a_service_takes_no_secrets_and_shows_none(project, words):
+    canaries = Canaries()
+    files = {"pyproject.toml": "", "data/a": canaries["control"], "run.sh": "sleep 999"}
+    project.write(files | canaries.files() | canaries.files("data/"))
+    project.run(*words, "--with", "data", "--", "sh", "run.sh", "--password", "hunter22")
+    listing = project.run(words[0], "list" if words[0] == "cron" else "ps", "--json").out
+    assert (canaries.on_nodes(), "--password" in listing, "hunter22" in listing) == (["control"], True, False)
+    project.run(words[0], "remove" if words[0] == "cron" else "stop", words[2])
 
 
 def test_a_password_is_not_listed(project):

@@ -65,7 +65,7 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
 @both_kinds
 def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path):
     wait = f"mkfifo {SCRATCH}/go; read < {SCRATCH}/go; rm {SCRATCH}/go"
-    client = start_map(node, flags, f"[ -f {SCRATCH}/{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
+    client = start_map(node, flags, f"[ -e {SCRATCH}/{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
 
     def homes():
         return [Path(at) for at, names, _ in os.walk(node.home.root) if WAITS in names]

@@ -30,6 +30,7 @@ from swarm.client.specs.options import make_options
 from swarm.core.errors import SwarmError
 from swarm.core.ids import short
 from swarm.deploy.copy import NodeCopy, copy_to_nodes
+from swarm.formats.secrets import masked_text
 
 OUTPUT_SIZE_MAX: Final = 64 * 1024
 """Characters of each node's output that are kept; `swarm logs` has more."""
@@ -130,7 +131,7 @@ class Run:
         row = {
             "number": self.number,
             "time": self._time,
-            "command": self._order.command,
+            "command": masked_text(self._order.command),
             "files": [path.name for path in self._files],
             "targets": [
                 {**asdict(target), "output": [piece[1:] for piece in fresh[node]]}
