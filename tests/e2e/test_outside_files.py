@@ -174,6 +174,7 @@ def test_a_file_of_the_owner_is_not_replaced_in_silence(both):
 def test_a_plain_map_follows_the_same_rule(both):
     laptop, owner = both
     write({owner / "common/rates": "old", owner / "common/only": "1", "../common/rates": "new"})
+    write({"../common/only": "1"})
     assert laptop.run("map", "--range=1", "--", "sh", "-c", "cat ~/common/only # {}")[0] == "1"
     line = "cat ~/common/rates # {}"
     assert "common/rates" in laptop.run("map", "--range=1", "--", "sh", "-c", line, code=1)[1]
@@ -208,14 +209,16 @@ def test_logins_count_only_where_they_would_be_used(both):
 @OTHER_PATH
 def test_the_executors_of_a_node_ask_about_a_file_once(both):
     laptop, owner = both
-    write({owner / "common/rates": "old", "job.py": COUNTS_QUESTIONS})
-    assert laptop.run("python", "job.py")[0] == "2 1\n"
+    write({owner / "common/rates": "old", "../common/rates": "old", "job.py": COUNTS_QUESTIONS})
+    assert laptop.run("python", "job.py")[0] == "2 2\n"  # about its size, and about its digest
 
 
 @OTHER_PATH
 def test_a_function_of_a_submitted_graph_fails_by_name(both):
     laptop, owner = both
     write({owner / "common/rates": "old", "dag.py": GRAPH})
+    assert "if you have none" in laptop.run("submit", "dag.py", code=1)[1]
+    write({"../common/rates": "old"})
     assert laptop.run("submit", "dag.py")[0] == "old\n"
     write({"../common/rates": "new"})
     assert "~/common/rates" in laptop.run("submit", "dag.py", code=1)[1]

@@ -165,7 +165,7 @@ def _unconfirmed(pattern: str, node: str, cure: str, project: Path, since: float
         if finding.is_fonts:
             deed = "lacked the fonts in {}"
             cure = FONTS_CURE
-        is_old = finding.is_change or finding.is_fonts or _has_existed(path, since)
+        is_old = finding.is_change or finding.is_fonts or _has_existed(path, since) or not path.exists()
         deed = _LEFT if finding.is_change else deed
         yield Miss(
             finding.shown,

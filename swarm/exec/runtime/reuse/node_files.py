@@ -72,12 +72,12 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
     sent = {
         name: version
         for name, version in seen.items()
-        if name.startswith("~/") and (unit_of(name[2:], PLACES) or not is_of_library(name[2:]))
+        if not name.startswith("~/") or unit_of(name[2:], PLACES) or not is_of_library(name[2:])
     }
     versions = (
         (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))
         if search
-        else (sent.get(name) or version_at(name),) * 2
+        else (sent[name] if name in sent else version_at(name),) * 2
         for name, search in files
     )
     return current.untraced(unheard, list, versions), ""  # what is not here is no miss of the user's work

@@ -88,6 +88,8 @@ class OutsideFiles:
         cure = FONTS_CURE if finding.is_fonts else self._cure.format(finding.shown)
         if "{!r}" in self._cure and not finding.is_fonts:  # Python's `workspace=` sends a copy
             cure += f", and let the task use it as {Path(finding.name).name!r}"
+        if finding.base == "home" and finding.state and not (finding.is_change or finding.is_fonts):
+            cure += "; if you have none, remove the node's"
         return FileUnavailable(f"it {deed} {finding.shown!r}, which is outside the workspace; {cure}")
 
     def _guard(self, finding: Finding, path: str, destroys: bool) -> None:
