@@ -276,7 +276,12 @@ def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp
     name = site.mesh.get_job(job).tasks()[0].node
     with opened(browser, site.url) as page:
         follow(page, name)
+        requests = []
+        page.route("**/api/pause", lambda route: requests.append(route))
         press(page, "Pause")
+        expect(page.locator(".toasts")).to_have_text("Waiting for the mesh…")
+        expect(page.get_by_role("button", name="Pause", exact=True)).to_be_disabled()
+        requests[0].continue_()
         expect(page.locator("h1 .is-paused.badge")).to_be_visible()
         expect(page.get_by_role("button", name="Pause", exact=True)).to_be_disabled()
         expect(page.locator(".toasts")).to_contain_text(f"{name} is not computing: paused by its owner")
@@ -378,6 +383,26 @@ def test_a_deployment_streams_from_two_nodes_and_stop_ends_both(browser, site):
         press(page, "Close")
         follow(page, "Nodes")
         expect(page.get_by_role("article", name="pi1").get_by_label("Services")).to_contain_text("web")
+
+
+def test_long_output_and_a_long_folder_have_a_way_to_the_rest_on_a_phone(browser, site):
+    files = FileSystem(site.mesh)
+    names = [f"holiday-in-the-mountains-with-the-whole-family-{number:03}.jpg" for number in range(201)]
+    for name in names:
+        files.write_bytes(f"/photos/{name}", b"", copies=1)
+    with opened(browser, f"{site.url}#/files/%2Fphotos", viewport=PHONE) as page:
+        press(page, "Next")
+        cell = page.get_by_role("cell", name=names[-1])
+        assert cell.evaluate("cell => cell.scrollWidth <= cell.clientWidth")
+        follow(page, "Deploy")
+        page.locator(".pick", has_text="pi1").click()
+        page.get_by_label("Command").fill("seq 30000")
+        press(page, "Run")
+        expect(page.locator(".target .badge")).to_have_text("done")
+        link = urlsplit(page.get_by_role("link", name="Open the log").get_attribute("href"))
+        assert fetch(site.url, f"{link.path}?{link.query}")[2].split() == [b"%d" % n for n in range(1, 30001)]
+        press(page, "Close")
+    files.remove("/photos", recursive=True)
 
 
 def test_an_actor_is_listed_and_stopped(browser, site):
