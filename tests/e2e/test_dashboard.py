@@ -262,6 +262,7 @@ def test_a_script_fails_is_fixed_and_reuses_its_tasks(browser, site, tmp_path):
         script.write_text(TWO_GRAPHS.replace('["b"]', '["a"]').replace("(train, 7)", "(train, 8)"))
         press(page, "Retry with changes")
         expect_one_truth(page, site, "done", done=6, failed=0, reused=3)
+        expect(page.locator(".totals")).to_contain_text("not reused, because")
         wait_for(lambda: (tmp_path / "report.txt").read_text() == "[1]", what="the new file in the folder")
         follow(page, "Graph")
         expect(page.locator(".plot .is-reused.box")).to_have_count(3)
@@ -277,7 +278,11 @@ def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp
     with opened(browser, site.url) as page:
         follow(page, name)
         requests = []
-        page.route("**/api/pause", lambda route: requests.append(route))
+
+        def hold(route):
+            requests.append(route)
+
+        page.route("**/api/pause", hold)
         press(page, "Pause")
         expect(page.locator(".toasts")).to_have_text("Waiting for the mesh…")
         expect(page.get_by_role("button", name="Pause", exact=True)).to_be_disabled()

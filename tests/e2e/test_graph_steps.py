@@ -693,6 +693,39 @@ def test_a_script_that_ignores_a_tolerated_failure_exits_with_1():
     done = run("submit", "dag.py", code=1)
     assert done.stdout == "parse\n"
     assert "task parse failed" in done.stderr.splitlines()[-1]
+    assert [job["state"] for job in run("jobs", "--json") if "script" in job][-1] == "failed"
+
+
+def test_a_graph_that_a_submitted_script_has_detached_is_saved_in_the_folder():
+    Path("dag.py").write_text(
+        "import networkx, pathlib, swarm\n"
+        "graph = networkx.DiGraph()\n"
+        "graph.add_node('write', task=lambda: pathlib.Path('late.txt').write_text('late'))\n"
+        "with swarm.connect() as mesh:\n"
+        "    print(mesh.run_graph(graph, detach=True).id)\n"
+    )
+    job = run("submit", "dag.py").stdout.strip()
+    wait_for(lambda: run("job", job, "--json")["state"] == "done")
+    run("results", job)
+    assert text("late.txt") == "late"
+
+
+def test_what_the_tasks_of_a_task_print_reaches_the_terminal_and_the_log():
+    Path("dag.py").write_text(
+        "import networkx, swarm\n"
+        "def run(task):\n"
+        "    graph = networkx.DiGraph()\n"
+        "    graph.add_node(task.__name__, task=task)\n"
+        "    with swarm.connect() as mesh:\n"
+        "        mesh.run_graph(graph).result()\n"
+        "def inner(): print('did not converge')\n"
+        "def outer(): run(inner)\n"
+        "run(outer)\n"
+    )
+    done = run("submit", "dag.py")
+    job = [job for job in run("jobs", "--json") if "script" in job][-1]["job"]
+    for printed in (done.stderr, run("logs", job).stdout):
+        assert printed.count("outer | inner | did not converge") == 1
 
 
 def test_a_step_that_a_target_leaves_out_is_a_missing_edge_once_it_has_run():
@@ -700,3 +733,5 @@ def test_a_step_that_a_target_leaves_out_is_a_missing_edge_once_it_has_run():
     run("submit", "--workspace", "--target", "maker", name)
     failed = run("submit", "--workspace", "--target", "user", name, code=1)
     assert "'user' reads 'made', which step 'maker'" in failed.stderr
+    listed = run("jobs", "--json")[-1]
+    assert (listed["state"], "missing edge" in listed["reason"]) == ("failed", True)

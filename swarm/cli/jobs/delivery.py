@@ -16,6 +16,7 @@ from swarm.cli.jobs.result_text import shown
 from swarm.cli.jobs.result_tree import ResultTree
 from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
+from swarm.client.management.control import report_fault
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
 from swarm.client.management.results import (
@@ -167,6 +168,8 @@ class Delivery:
         self.missing_edges = missing_edges(records)
         for edge in self.missing_edges:
             complain(f"missing edge: {edge}")
+        if self.missing_edges and whole is not None:
+            report_fault(opened, whole.jobs()[0][0], f"missing edge: {self.missing_edges[0]}")
         if why := why_unverified(records):
             self.is_unverified = True
             complain(f"{why}; if the edges are complete, submit the workflow with --unchecked")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 import click
@@ -17,7 +15,7 @@ from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
-from swarm.client.management.queries import asker, job_details, job_row, started_jobs, with_work
+from swarm.client.management.queries import asker, job_details, job_row, with_work
 from swarm.client.management.results import Listing, has_files, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
 from swarm.client.views.usage import job_usage_line
@@ -117,24 +115,27 @@ def show_end(
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
-        report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
+        state = "failed" if "is_tolerated" in row else job.state
+        report = {"job": name, "state": state, "tasks": counts, "attempts": job.attempts}
         report["usage"] = row.get("usage")
+        if "work" in row:
+            report["work"] = row["work"]
         faults = {"missed": missed, "stale": stale, "unrelocated": unrelocated}
         report.update({key: names for key, names in faults.items() if names})
         report.update(_report_of_steps(delivery))
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     is_faulty = failed or delivery.lost or missed or stale or unrelocated or delivery.is_unverified
-    tolerated = _tolerated_failure(opened, row)
-    is_faulty = is_faulty or bool(tolerated)
+    is_faulty = is_faulty or "is_tolerated" in row
     if delivery.as_json and job.state == "done":
         return 1 if is_faulty else 0
     _show_review(row.get("usage") or {})
     if job.state != "done":
-        _show_failed_end(opened, job, row, delivery, tasks, cause, hint if failed else "")
+        _show_failed_end(job, row, delivery, tasks, cause, hint if failed else "")
         return 1
     where = _saved_where(delivery, tasks) or _how_to_fetch(name, tasks, shows_output, delivery.is_tree)
-    if tolerated:
+    if "is_tolerated" in row:
+        tolerated = printable(row["reason"])
         complain(_joined(f"{_summary(row, job.state, delivery, 'has failed tasks')}: {tolerated}", where))
         return 1
     outcome = "ended without that data" if missed else "ended with that error" if is_faulty else "is done"
@@ -146,31 +147,12 @@ def show_end(
     return 1 if is_faulty else 0
 
 
-def _tolerated_failure(opened: Mesh, row: Row) -> str:
-    """Return what has failed in a script's graph with `allow_failure`; the script may have ignored it."""
-    work = row.get("work")
-    if work and work["tasks"]["failed"]:
-        for graph in _failed_graphs(opened, work["jobs"]):
-            if graph.get(ALLOWS_FAILURE):
-                return printable(graph["reason"])
-    return ""
-
-
-def _failed_graphs(opened: Mesh, jobs: list[str]) -> Iterator[Row]:
-    """Yield the rows of a script's failed jobs, the latest first, without those that it has abandoned."""
-    for job in reversed(jobs):
-        with contextlib.suppress(SwarmError):  # it has just expired
-            graph = job_row(asker(opened), job)
-            if graph["state"] == "failed" and not graph.get("is_abandoned"):
-                yield graph
-
-
 def _show_failed_end(
-    opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, tasks: Listing, failure: str, hint: str
+    job: ClientJob, row: Row, delivery: Delivery, tasks: Listing, failure: str, hint: str
 ) -> None:
     """Say why a job has not succeeded, and what to do next."""
     outcome = "was cancelled" if job.state == "cancelled" else job.state
-    summary = _summary(row, job.state, delivery, outcome) + _whole_cause(opened, job, row, delivery, failure)
+    summary = _summary(row, job.state, delivery, outcome) + _whole_cause(job, row, delivery, failure)
     advice = _joined(_saved_where(delivery, tasks), _next_step(job, delivery, hint))
     if row.get("work", {}).get("tasks", {}).get("failed"):
         advice = _joined(f"`swarm debug {row['job']}` stops at the task's error", advice)
@@ -274,15 +256,13 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, lacks_edge:
     return lines[0] if lines else ""
 
 
-def _whole_cause(opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, failure: str) -> str:
+def _whole_cause(job: ClientJob, row: Row, delivery: Delivery, failure: str) -> str:
     """Return a colon and why a job has not succeeded, given the line of its first failure, if any."""
     if delivery.missing_edges:
         edge = delivery.missing_edges[0]
         return f": the steps {edge.writer.name!r} and {edge.user.name!r} conflict over {edge.file!r}"
-    if failure:
-        for graph in _failed_graphs(opened, started_jobs(row)):
-            if graph["reason"]:
-                return f": {failure}, after {printable(graph['reason'])}"
+    if failure and (cause := row.get("work", {}).get("cause")):
+        return f": {failure}, after {printable(cause)}"
     return f": {failure or printable(job.reason)}" if failure or job.reason else ""
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from swarm.cli.jobs.delivery import Delivery
-from swarm.cli.jobs.detached.destinations import note_saved, restore_destination
+from swarm.cli.jobs.detached.destinations import note_saved, recorded_destination, restore_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.map_conflicts import report_conflicts
 from swarm.cli.jobs.result_text import described
@@ -28,7 +28,6 @@ from swarm.cli.shared import (
 )
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
-from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import asker, job_details, job_row, job_with_task, task_rows
 from swarm.client.management.results import Result, has_files, list_results, stored_results
 from swarm.core.ids import short
@@ -134,7 +133,7 @@ def results_command(
 
 def _choose_place(delivery: Delivery, row: dict[str, Any], tasks: list[list[Result]], is_whole: bool) -> None:
     """Complete what the options say by the job's own layout and, if its files are not saved, their place."""
-    recorded = destination_of(row["job"]) if is_whole else None
+    recorded = recorded_destination(row) if is_whole else None
     if delivery.save is not None:
         # Without files a tree would be empty, so standard output is saved by task, but not among the user's.
         is_merged = any(map(has_files, tasks)) or delivery.save.resolve() == Path.cwd()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import functools
+import itertools
 import os
 import shutil
 import sys
@@ -42,7 +43,7 @@ from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
-from swarm.wire.job_part import REUSE
+from swarm.wire.job_part import NOT_REUSED, REUSE
 from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
@@ -54,6 +55,7 @@ if TYPE_CHECKING:
 
 SUBMISSIONS_MAX: Final = 10
 """So many of the latest submissions from a folder are searched when the user asks for reuse."""
+REASONS_MAX: Final = 10_000
 FINISHING_S: Final = 10.0
 """How long a restarted script waits for the running tasks of the graph that it has replaced."""
 _SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
@@ -237,6 +239,11 @@ class GraphReuse:
             print_plan(plan, specs)
         elif not self._offer(plan):
             return
+        by_reason: dict[str, list[int]] = {}
+        for task, reason in itertools.islice(plan.reasons.items(), REASONS_MAX):
+            by_reason.setdefault(reason or "they had not succeeded, or are new", []).append(task)
+        if not job.is_named:  # which has the same content at each submission
+            job.meta[NOT_REUSED] = by_reason
         total = job.builder.run_count
         reasons = list(filter(None, plan.reasons.values()))
         line = reuse_line(total - len(plan.open), total, reasons, len(plan.open) - len(plan.reasons))

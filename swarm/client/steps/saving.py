@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, cast, final
 from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import error_of
+from swarm.client.management.control import report_fault
 from swarm.client.management.kept_originals import KeptOriginals
 from swarm.client.management.misses import misses_of
 from swarm.client.management.queries import ASK_TIMEOUT_S
@@ -83,6 +84,7 @@ class FileSaver:
         # Until the end, it is not known which steps are unordered.
         records = self._results.graph_records(listing) if state else []
         for edge in missing_edges(records):
+            report_fault(self._mesh, self._job, f"missing edge: {edge}")
             return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
         if UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
             return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
