@@ -8,15 +8,19 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, final
+from typing import Final, Protocol, final
 
-if TYPE_CHECKING:
-    from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
+
+class _Errors(Protocol):
+    def has_unread(self) -> bool: ...
+
 
 unfinished: Final[dict[object, Callable[[bool], object]]] = {}
 """For each open session with work, what waits for that or, given True, cancels it."""
-unread: Final[list[UnretrievedErrors]] = []
-"""Of closed sessions. The program holds the futures, and may yet read their errors."""
+unread: Final[list[_Errors]] = []
+"""Of actors, open jobs and closed sessions. The program may yet read those of futures that it holds."""
+lenient: Final = threading.Event()
+"""Is set by the adapter of a system that only prints the unread errors of actors and open jobs."""
 
 
 @final
@@ -29,6 +33,12 @@ class _FailingExit:
 
     def __del__(self, leave: Callable[[int], object] = os._exit) -> None:
         leave(1)
+
+
+def fail_at_exit() -> None:
+    """Let the program end with code 1, for a failure that no exception can tell."""
+    if "swarm_exit" not in vars(sys):  # replacing one would end it now
+        vars(sys)["swarm_exit"] = _FailingExit()
 
 
 def _other_threads() -> list[threading.Thread]:
@@ -49,7 +59,7 @@ def _finish() -> None:
             traceback.print_exception(error.with_traceback(None))
             has_failed = True
     if not has_crashed and (has_failed or any([errors.has_unread() for errors in unread])):
-        vars(sys)["swarm_exit"] = _FailingExit()
+        fail_at_exit()
 
 
 def _at_exit() -> None:

@@ -77,6 +77,7 @@ class SessionJobs:
 
     def open(self, job: ClientJob) -> OpenJob:
         """Start a job that its user fills and closes."""
+        job.unretrieved.fails_program = True
         self._mesh.start_job(job)
         self._open_jobs[job] = True
         return OpenJob(job, self._engine.bunch, self._close_open_job, self._mesh.wait_accepted, self._report)

@@ -5,22 +5,20 @@ from __future__ import annotations
 import contextlib
 import os
 import stat
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Final, final
+from typing import final
 
 from swarm.trees.attributes import inherit_attributes
 from swarm.trees.changes import has_changed_since, version_at, version_of
-from swarm.trees.descriptors import reading
 from swarm.trees.hard_links import try_link
+from swarm.trees.headers import HEAD_BYTES, repeated_header
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter, append_once, is_equal
-
-_LINE_BYTES_MAX: Final = 4096
 
 
 @final
@@ -34,6 +32,10 @@ class ResultWriter:
         keep_after: files that have changed after this `time.time` are neither replaced nor deleted.
         before_change: is called with an existing file that may be about to change.
         sources: what the files come from, in the plural.
+
+    Attributes:
+        faults: by name, why a saved file is not what a local run would have left, with the cure.
+        begun: the files to which tasks have appended from their first byte on.
     """
 
     def __init__(
@@ -51,7 +53,9 @@ class ResultWriter:
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
         self._extended: dict[str, object] = {}
-        self._repeating: set[Path] = set()
+        self.faults: dict[str, str] = {}
+        self.begun: set[Path] = set()
+        self._unsent: set[str] = set()
         self._caches: set[str] = set()
 
     def commit(
@@ -120,6 +124,14 @@ class ResultWriter:
                     os.utime(self._writer.place(entry.name), (mtime, mtime))
         return saved
 
+    def take_faults(self, of_tasks: Container[str]) -> list[str]:
+        """Return and forget the `faults`, except about scratch files at names that other tasks have saved."""
+        faults = [
+            fault for name, fault in self.faults.items() if name not in self._unsent or name not in of_tasks
+        ]
+        self.faults.clear()
+        return faults
+
     def _without_spare_caches(
         self, entries: list[Entry], originals: Mapping[str, Original], is_forced: Callable[[str], bool]
     ) -> list[Entry]:
@@ -143,12 +155,12 @@ class ResultWriter:
             self._before_change(target)
         appends = ""
         if original and original.change == CLAIMED:
-            self._note_claim(target, f"{subject}\0claim", key)
+            self._note_claim(name, f"{subject}\0claim", key, is_forced)
             original = None
         if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
             may_append = appends in self._extended or not is_forced
-            if may_append and self._append(path, target, appends, key, original):
+            if may_append and self._append(entry, target, appends, key, original):
                 _merge_mode(target, entry.status.st_mode, original)
                 return target
 
@@ -163,6 +175,12 @@ class ResultWriter:
 
         before, mode = version_at(target), path.lstat().st_mode
         saved = self._writer.put(path, name, label, key, partial(self._guard_and_keep, guard, path))
+        if saved != target and not self._writer.has_written(target) and guard(target) == NOT_SENT:
+            self._unsent.add(name)
+            self.faults[name] = (
+                f"a task has written {name!r}, but was not sent your file of that name, so its version is "
+                f"in {saved.name!r}; delete yours first, or send it with --with (in Python, workspace=[...])"
+            )
         if original and original.mtime_ns and stat.S_ISREG(mode) and version_at(target) != before:
             # A task in a workspace had the file's mode. It may restrict that, or make the file executable.
             with contextlib.suppress(OSError):  # FAT has no modes
@@ -170,6 +188,7 @@ class ResultWriter:
         if appends and version_at(target) != before:
             self._log.add(appends, key, is_only=True)
             self._extended[appends] = version_at(target)
+            self.begun.add(target)
         return saved
 
     def _guard_and_keep(self, guard: Callable[[Path], str], new: Path, place: Path) -> str:
@@ -197,14 +216,14 @@ class ResultWriter:
             else:
                 self._say(f"{target} {EDITED}, so it is kept although a task deleted it")
 
-    def _note_claim(self, target: Path, subject: str, key: str) -> None:
-        if not os.path.lexists(target):
+    def _note_claim(self, name: str, subject: str, key: str, is_forced: bool) -> None:
+        target = self._writer.place(name)
+        if not os.path.lexists(target) or (is_forced and not self._writer.has_written(target)):
             self._log.add(subject, key, is_only=True)
-        elif target not in self._repeating and not self._log.has(subject, key):
-            self._repeating.add(target)
-            self._say(
-                f"warning: {target} was created as a new file more than once, as tasks do not see each "
-                "other's writes; if it is a lock, divide the work by arguments instead"
+        elif not self._log.has(subject, key):
+            self.faults[name] = (
+                f"{name!r} was created as a new file more than once, as tasks do not see each other's "
+                "writes; if it is a lock, divide the work by arguments instead"
             )
 
     def _is_edited(self, path: Path) -> bool:
@@ -215,9 +234,11 @@ class ResultWriter:
             self._linked.add(version)
         return is_edited
 
-    def _append(self, path: Path, target: Path, subject: str, key: str, original: Original) -> bool:
+    def _append(self, entry: Entry, target: Path, subject: str, key: str, original: Original) -> bool:
         """Add a task's part to a file that is the original, with or without the parts of other tasks."""
+        path = entry.path
         if not original.size and _create(path, target):
+            self.begun.add(target)
             self._log.add(subject, key, is_only=True)
             return True
         if not target.is_file() or path.is_symlink() or not os.access(target, os.W_OK):
@@ -228,16 +249,12 @@ class ResultWriter:
         if not is_checked and not ((is_first or self._log.has(subject)) and original.begins(target)):
             return False
         if is_first or not self._log.has(subject, key):
-            if (
-                not original.size
-                and target not in self._repeating
-                and (line := _same_first_line(path, target))
-            ):
-                self._repeating.add(target)
-                self._say(
-                    f"warning: {target} repeats its first line {line[:60]!r}, and tasks do not see each "
-                    "other's writes; if that is a header, create the file with it before you submit"
-                )
+            if not size:
+                self.begun.add(target)
+            elif target in self.begun:
+                with path.open("rb") as part:
+                    if fault := repeated_header(target, part.read(HEAD_BYTES)):
+                        self.faults[entry.name] = fault
             append_once(path, original.size, target, lambda: self._log.add(subject, key, is_only=is_first))
         self._extended[subject] = version_at(target)
         return True
@@ -269,11 +286,3 @@ def _create(path: Path, target: Path) -> bool:
     if is_linked:
         path.unlink()
     return is_linked
-
-
-def _same_first_line(part: Path, target: Path) -> str:
-    """Return the line with which two files begin, "" if they differ in it."""
-    with contextlib.suppress(OSError), part.open("rb") as one, reading(target) as other:
-        if (line := one.readline(_LINE_BYTES_MAX)) == other.readline(_LINE_BYTES_MAX):
-            return line.decode(errors="replace").strip()
-    return ""

@@ -51,6 +51,7 @@ class TreeWriter:
         self._root, self._guard, self._say, self._sources = root, guard, say, sources
         self._names = LocalNames(say)
         self._written: dict[Path, Hashable] = {}
+        self._found: set[Path] = set()
         self._conflict_count = 0
 
     def place(self, name: str) -> Path:
@@ -58,6 +59,10 @@ class TreeWriter:
         if name.startswith("/") or ".." in name.split("/"):
             raise PermissionError(errno.EPERM, "the name leads out of the folder", name)
         return self._names.place(self._root, name)
+
+    def has_written(self, path: Path) -> bool:
+        """Return whether it has put a file at a place, or found one there that equals its own."""
+        return path in self._written or path in self._found
 
     def folder(self, name: str, mode: int = 0o777, sets_mode: bool = False) -> Path:
         """Make a folder and return it. With `sets_mode`, one that exists gets its rights for others."""
@@ -109,6 +114,7 @@ class TreeWriter:
         reason, count = self._why_kept(target, source, guard), 1
         while reason and self._why_kept(target, source, guard):
             if is_equal(path, target):
+                self._found.add(target)
                 return target
             mark = label.replace("/", "_")[:100] + f"-{count}" * (count > 1)
             target, count = wanted.with_name(allowed_name(f"{wanted.stem}.{mark}{wanted.suffix}")), count + 1

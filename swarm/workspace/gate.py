@@ -13,6 +13,7 @@ from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import WITHHELD, Header
+from swarm.workspace.observer import only_overwrites
 from swarm.workspace.opens import (
     CHANGE,
     LIST,
@@ -153,7 +154,8 @@ class Gate:
         is_change = flags & (os.O_ACCMODE | os.O_EXCL) or action == REMOVE
         if is_change and self._header.is_in_place and (name := self._name_of(path)):
             self.appends[name] = is_append and self.appends.get(name, True)
-            self.claims.update([name] if flags & os.O_EXCL else ())
+            if flags & os.O_EXCL and not only_overwrites(request.pid):
+                self.claims.add(name)
         try:
             status = os.lstat(path) if action == REMOVE else os.stat(path)
         except OSError as error:

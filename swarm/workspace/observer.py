@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import glob
 import os
+import re
 import stat
 import sys
 from collections.abc import Container, Iterator, Mapping
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, names_in, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
-from swarm.workspace.paths import UNOBSERVED, quick_real_path, real_path
+from swarm.workspace.paths import MADE_AS_PARENT, UNOBSERVED, quick_real_path, real_path
 from swarm.workspace.tracing.trace import Trace
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
@@ -27,11 +28,34 @@ _UPDATED: Final = 1 << 12
 """It was opened as a database is, so the program would have gone on with any content."""
 _SOUGHT: Final = 1 << 13
 """It was missed twice, or by an attempt to remove it."""
+_ASKED: Final = 1 << 14
+"""A program that may do something else if the name exists has learnt that it does not."""
+_PARENT: Final = 1 << 15
+"""It was missed on the way to making a folder in it."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)
 """The flags of opens that only test a name. A Mac has no O_PATH."""
 _LISTED_NAMES_MAX: Final = 200
+_OVERWRITERS: Final = re.compile(
+    r"/usr/bin/([\w-]+-linux-\w+-)?"
+    r"(cp|mv|ln|install|tar|unzip|gzip|bzip2|xz|zstd|as|ld|convert|magick|ffmpeg)([.-][\w.]+)?"
+)
+"""Installed programs that test a target only to replace it, or to refuse that."""
+
+
+class Begun(NamedTuple):
+    """The names that a task has created.
+
+    Attributes:
+        files: those that it would not have emptied.
+        folders: those that it has made without asking whether they exist.
+        asked: the files and folders that it has looked for first. It might keep or empty one that is there.
+    """
+
+    files: list[str]
+    folders: list[str]
+    asked: list[str]
 
 
 @final
@@ -99,14 +123,17 @@ class TaskObserver:
                 absolute(request.given_source, request.source),
                 _READ | _WRITTEN | _REPLACED if is_there else _MISSED,
             )
-        if not os.access(path, os.F_OK):
+        if given.endswith(MADE_AS_PARENT):
+            use = _PARENT
+        elif not os.access(path, os.F_OK):
             creates = flags & os.O_CREAT or request.source
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
             use |= _EMPTIED * bool(flags & os.O_TRUNC or request.source)
             use |= _NEW_FOLDER if request.makes_folder else 0
             use |= _UPDATED if flags & (os.O_ACCMODE | os.O_TRUNC | os.O_EXCL) == os.O_RDWR else 0
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
-                self._add(os.path.dirname(absolute(given, path)), _MISSED)
+                parent = os.path.dirname(absolute(given, path))
+                self._add(parent, _MISSED | (_PARENT if request.makes_folder else _ASKED))
             if creates and not (self.is_full or os.access(os.path.dirname(path.rstrip("/")), os.W_OK)):
                 return  # it will fail, so an earlier miss of the path stands
         elif flags & os.O_DIRECTORY:
@@ -118,7 +145,11 @@ class TaskObserver:
             return
         else:
             use |= _use_of_existing(request)
-        self._add(absolute(given, path), use)
+        whole = absolute(given, path)
+        is_test = use & _MISSED or (use & _CREATED and flags & os.O_EXCL and not request.makes_folder)
+        if is_test and whole.startswith(self._root) and not only_overwrites(request.pid):
+            use |= _ASKED
+        self._add(whole, use)
 
     def _is_skipped(self, path: str) -> bool:
         return path.startswith(self._skipped) and not f"{path}/".startswith(self._root) and "/../" not in path
@@ -165,19 +196,15 @@ class TaskObserver:
             read, listed, tested, missed, written, created, versions, self._uses_network, self._is_complete
         )
 
-    def begun(self) -> tuple[list[str], list[str]]:
-        """Return the new files in the task's folder that it would not have emptied, and the new folders.
-
-        A folder that it has looked for is left out, since it might have emptied one that was there. Only
-        `os.makedirs` may look once for a parent.
-        """
+    def begun(self) -> Begun:
+        """Return what it has created in the task's folder."""
         uses = {name: use for name, use in self._uses.items() if use & _CREATED and name[0] != "/"}
-        files = [name for name, use in uses.items() if not use & (_EMPTIED | _NEW_FOLDER)]
-        folders = {name: use for name, use in uses.items() if use & _NEW_FOLDER}
-        parents = set(map(os.path.dirname, folders))
-        return files, [
-            name for name, use in folders.items() if not use & (_SOUGHT if name in parents else _MISSED)
-        ]
+        asked = {name for name, use in uses.items() if use & _ASKED and use & (_PARENT | _SOUGHT) != _PARENT}
+        return Begun(
+            files=[name for name, use in uses.items() if not use & (_EMPTIED | _NEW_FOLDER)],
+            folders=[name for name, use in uses.items() if use & _NEW_FOLDER and name not in asked],
+            asked=sorted(asked),
+        )
 
     def read_back(self) -> list[str]:
         """Return the new files in the task's folder that it has read after it had written them."""
@@ -253,6 +280,14 @@ def _use_of_existing(request: Request) -> int:
     if flags & os.O_APPEND:
         return _READ * (flags & os.O_ACCMODE != os.O_WRONLY)
     return _READ | _REPLACED * bool(flags & os.O_ACCMODE)
+
+
+def only_overwrites(thread: int) -> bool:
+    """Return whether a program writes the same target, or fails, whatever it finds there."""
+    try:
+        return bool(_OVERWRITERS.fullmatch(os.readlink(f"/proc/{thread}/exe")))
+    except OSError:  # it has died, or the request is of an untraced Python
+        return False
 
 
 def installation() -> tuple[str, ...]:

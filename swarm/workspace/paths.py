@@ -23,6 +23,8 @@ TREE_PREFIX: Final = "workspace-"
 """Begins the name of the folder that holds a tree, which itself has the name of the client's folder."""
 UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
+MADE_AS_PARENT: Final = "/.//."
+"""Ends the path by which Python tells that `os.makedirs` makes a folder on the way to another."""
 OPTIONAL: Final = "/././././"
 """Stands before the name of a file that swarm opens in a task's process, and can do without."""
 OWN_USE: Final = 0x53574D31

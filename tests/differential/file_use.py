@@ -14,7 +14,10 @@ SETTINGS, TABLE, TUNING = "made/settings", "table.txt", "tuning"
 LOG = "made/log.rows"
 _ACTIONS = ("", "", "write", "write", "large", "folder", "append", "scratch", "inner", "replace", "remove")
 
-CODE = f"""def use_files(i):
+CODE = f"""import glob, shutil
+LITTERS = False
+
+def use_files(i):
     sources, action, target = FILES[i]
     seen = [look(name) for name in sources]
     text = f'{{i}} {{zlib.crc32(repr(seen).encode())}}\\n'
@@ -29,11 +32,21 @@ CODE = f"""def use_files(i):
         seen.append(child(sources, target, text))
     elif action == 'remove':
         os.remove(target)
+    elif action == 'clean':
+        clean(i, target)
     elif action:
         Path(target).parent.mkdir(exist_ok=True)
         with open(target, 'a' if action == 'append' else 'w') as file:
             file.write(text * (20_000 if action == 'large' else 1))
     return seen, action in ('scratch', 'inner') and look(target)
+
+def clean(i, folder):
+    if i % 3 == 0:
+        shutil.rmtree(folder, ignore_errors=True)
+    elif os.path.isdir(folder) if i % 3 == 1 else glob.glob(folder + '/*'):
+        shutil.rmtree(folder)
+    os.mkdir(folder)
+    os.mkdir(folder + '/parts')
 
 def child(sources, target, text):
     seen = [look(name) for name in (*sources, target)]
@@ -53,6 +66,9 @@ def before():
     Path({LOG!r}).write_text('')
 
 def after():
+    for _, action, target in FILES.values():
+        if action == 'clean' and LITTERS:
+            Path(target, 'parts/litter').write_text('of the first version')
     Path('tmp.txt').unlink(missing_ok=True)
     print([look(target) for _, action, target in FILES.values() if action in ('write', 'replace')])"""
 
@@ -93,6 +109,8 @@ def uses_of(program, needs):
         if action not in ("", "append", "scratch"):
             writers.setdefault(target, set()).add(i)
             users.setdefault(target, set()).add(i)
+        if not action and random.Random(f"clean {program.steps} {i}").random() < 0.4:
+            action, target = "clean", f"made/own{i}"
         uses[i] = Use(sources, action, target)
     return uses
 
@@ -100,6 +118,7 @@ def uses_of(program, needs):
 def stale_files(uses):
     """Return the files with which the folder starts. Every other task finds an old copy of its own."""
     names = [use.target for i, use in uses.items() if use.target.startswith("made/") and i % 2]
+    names = [name for name in names if not name.startswith("made/own")]
     texts = dict.fromkeys([*names, SETTINGS, LOG, "notes"], "stale\n")
     return texts | {TABLE: "prices\n", f"{TUNING}.py": "RATE = 1\n"}
 

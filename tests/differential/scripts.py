@@ -147,6 +147,17 @@ _MAIN = """if __name__ == '__main__':
         print(plainly())
     after()"""
 
+_UNREAD = _GRAPH.replace("ORDER", "NEEDS").replace(
+    "    return mesh.run_graph(graph).results()['total']",
+    """    graph.add_node('save', task=save)
+    graph.add_edge('total', 'save')
+    mesh.run_graph(graph)
+
+def save(answer):
+    Path('answer.txt').write_text(str(answer))""",
+)
+_UNREAD_MAIN = _MAIN.replace("print(on_mesh(mesh))", "on_mesh(mesh)").replace("print(plainly", "save(plainly")
+
 
 class Style(NamedTuple):
     """How a script gives its tasks to the mesh.
@@ -157,6 +168,7 @@ class Style(NamedTuple):
         has_files: whether the script and its tasks share files; see `file_use`.
         options: of `swarm.connect`.
         refusal: a name in the error with which swarm has to refuse it.
+        main: its last lines.
     """
 
     code: str
@@ -166,6 +178,7 @@ class Style(NamedTuple):
     has_files: bool = False
     options: str = ""
     refusal: str = ""
+    main: str = _MAIN
 
 
 _IN_ORDER = _GRAPH.replace("ORDER", "NEEDS")
@@ -197,6 +210,7 @@ FILE_STYLES = {
     "live-files": Style(_IN_ORDER, is_graph=True, has_files=True, options="workspace=True"),
     "shuffled-files": STYLES["shuffled-graph"]._replace(has_files=True),
     "two-file-graphs": Style(_TWO_GRAPHS, is_graph=True, has_files=True),
+    "unread-files": Style(_UNREAD, is_graph=True, has_files=True, main=_UNREAD_MAIN),
     LACKS_EDGE: Style(_UNORDERED, has_files=True),
 }
 PLAIN_STYLES = tuple(STYLES)
@@ -254,7 +268,8 @@ def draft_of(program):
         Draft(f"NEEDS = {needs}", f"NEEDS = { {**needs, task: further} }", (task,)),
         Draft("def before", "# a comment\ndef before"),
     ]
-    chosen = dice.sample(edits, dice.randint(1, 3))
+    cleaners = tuple(i for i, use in uses.items() if use.action == "clean")
+    chosen = [*dice.sample(edits, dice.randint(1, 3)), Draft("LITTERS = False", "LITTERS = True", cleaners)]
     return Draft(
         changed=tuple(i for edit in chosen for i in edit.changed),
         others=tuple((edit.final, edit.first) for edit in chosen),
@@ -291,7 +306,7 @@ def blocks_of(program):
     if style.has_files:
         uses = {i: tuple(use) for i, use in file_use.uses_of(program, needs).items()}
         files = f"FILES = {uses}\n\n{file_use.CODE}"
-    return [constants, files, _TASKS, style.code, _MAIN.replace("OPTIONS", style.options)]
+    return [constants, files, _TASKS, style.code, style.main.replace("OPTIONS", style.options)]
 
 
 def _with_dependents(needs, tasks):

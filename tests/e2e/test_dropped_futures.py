@@ -113,7 +113,7 @@ def broken_actor_without_calls(mesh):
 )
 def test_an_error_that_nobody_retrieves_is_printed_once_and_raised_at_the_close(mesh, capsys, work, word):
     work(mesh)
-    # Actors and open jobs serve adapters, whose systems only print such errors.
+    # Those of actors and open jobs only set the exit code.
     if word == "ValueError" and work is not dropped_task_of_an_open_job:
         gc.collect()
         with pytest.raises(ValueError, match="invalid literal"):

@@ -139,7 +139,7 @@ def test_a_missing_edge_names_both_tasks(project, stale, way):
     assert [path.read_text() for path in project.folder.glob("data")] == list(stale.values())
 
 
-def test_scratch_files_are_no_error_and_spare_the_users_own(project):
+def test_scratch_files_are_no_error_and_are_saved_as_in_a_local_run(project):
     body = """
     def work(number):
         write("tmp.txt", str(number)), write("new.txt", str(number)), write("staged.txt", "result")
@@ -154,7 +154,7 @@ def test_scratch_files_are_no_error_and_spare_the_users_own(project):
     """
     done = run(project, body, {"tmp.txt": "mine", "staged.txt": "mine", "a.csv": ""})
     assert done.stdout == "b'result' ['own']\n"
-    assert texts(project, "tmp.txt", "staged.txt") == ["mine", "mine"]
+    assert texts(project, "tmp.txt", "staged.txt") == ["own", "mine"]
 
 
 def test_reading_what_two_unordered_ancestors_write_is_a_missing_edge(project):

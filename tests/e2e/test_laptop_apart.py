@@ -342,7 +342,7 @@ def test_a_map_replaces_its_earlier_outputs_and_no_file_that_tasks_lacked(laptop
         laptop.run("map", "--range", "1", "--", "sh", "-c", f"echo {text} > $0; echo new > $0.log", "out/{}")
     assert tree("out") == {"1": "new\n", "1.log": "new\n"}
     words = ("--no-workspace", "--save", ".", "--tree", "--range", "1")
-    laptop.run("map", *words, "--", "sh", "-c", "mkdir out; echo blind > out/{}.log")
+    laptop.run("map", *words, "--", "sh", "-c", "mkdir out; echo blind > out/{}.log", code=1)
     assert tree("out") == {"1": "new\n", "1.log": "new\n", "1.1.log": "blind\n"}
 
 
@@ -353,7 +353,7 @@ def test_results_of_a_detached_map_keep_what_its_tasks_lacked(laptop, monkeypatc
     job = laptop.run("map", *words)[0].strip()
     monkeypatch.chdir(laptop.host.folder)
     for command in ("attach", "results"):
-        laptop.run(command, job, "--save", str(laptop.project / "in"), "--tree")
+        laptop.run(command, job, "--save", str(laptop.project / "in"), "--tree", code=1)
         assert tree(laptop.project / "in") == {
             "a": "a+",
             "b": "b+",

@@ -88,7 +88,7 @@ def test_an_edit_with_an_equal_result_stops_there_and_reuse_is_asked_for(project
     forced = project.run("submit", "--rerun", "[b]", "dag.py")
     assert (forced.out, runs(forced)) == ("400000\n", ["b"]), forced.err
     assert runs(project.run("retry", "--update", forced.job)) == []
-    assert "'typo'" in project.run("submit", "--rerun", "typo", "dag.py").err
+    assert "'typo'" in project.run("submit", "--rerun", "typo", "dag.py", code=1).err
 
 
 COSTLY = """

@@ -92,6 +92,7 @@ class Delivery:
     is_unverified: bool = False
     _steps: StepResults | None = None
     _unrelocated: Collection[str] = ()
+    _faults: dict[str, str] = field(default_factory=dict)
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
     _tree: ResultTree | None = None
@@ -159,8 +160,7 @@ class Delivery:
         if not (steps := _steps_among(tasks)):
             return
         from swarm.client.management.destinations import destination_of
-        from swarm.client.steps.results import kept_as_it_was
-        from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
+        from swarm.workspace.steps.edges import missing_edges, why_unverified
 
         results = self._step_results(opened)
         records = [] if whole is None else results.graph_records(whole)
@@ -178,13 +178,13 @@ class Delivery:
             # Its own folder may have files of an earlier try, and edits there are known by their versions.
             is_own = str(self.save.resolve()) in origins
             tree = ResultTree(self.save, math.inf if is_own else self.submitted_at)
-            kept = kept_as_it_was(scratch_files(records), self.save)
-            names = {change.name for some in results.changes(steps) for change in some}.difference(kept)
+            names = {change.name for some in results.changes(steps) for change in some}
             recorded = destination_of(short(steps[0].job))  # `swarm results --save` takes the present
             submitted_at = min(self.submitted_at, recorded.submitted_at) if recorded else 0.0
             for archive in results.archives(steps, self.save, names, submitted_at):
                 tree.save(replace(archive, origins=origins))
             self._unrelocated = results.unrelocated(steps)
+            self._faults |= tree.faults
 
     def report_unrelocated(self) -> list[str]:
         """Name the files that work only on a node, and return them."""
@@ -195,6 +195,15 @@ class Delivery:
             what = f"in {listed(names, 3)}, tasks left {UNRELOCATED}"
             complain(f"{what}; --allow-missing accepts the results as they are")
         return names
+
+    def report_faults(self) -> list[str]:
+        """Name the saved files that a local run would have left otherwise, and return them."""
+        from swarm.client.specs.allowed_misses import allows_missing
+
+        faults = {} if allows_missing() else self._faults | (self._tree.faults if self._tree else {})
+        for fault in list(faults.values())[:1]:
+            complain(f"{fault}; --allow-missing accepts the results as they are")
+        return sorted(faults)
 
     def deliver(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Fetch, save and print results. One that the mesh has lost is reported, and the others go on.

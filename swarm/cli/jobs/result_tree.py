@@ -31,6 +31,7 @@ class ResultTree:
 
     Attributes:
         unrelocated: the files that work only on a node.
+        faults: as in `ResultWriter`.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class ResultTree:
         from swarm.trees.results import ResultWriter
 
         self.unrelocated: Final[set[str]] = set()
+        self.faults: Final[dict[str, str]] = {}
         self._root = root
         self._mtime = mtime
         self._originals = KeptOriginals(root, complain)
@@ -79,6 +81,7 @@ class ResultTree:
                 deletes=is_users,
                 is_forced=lambda _name: not is_users,
             )
+        self.faults.update(self._writer_for(self._root).faults)
         if outside:
             self._save_outside(result, outside)
         self.unrelocated.update(map(from_result_name, staged.unrelocated))
@@ -118,6 +121,7 @@ class ResultTree:
                 f"{result.job.hex()} {result.task}",
                 keep=self._originals.keeper(result, staged.doubts),
             )
+        self.faults.update(self._writer_for(top).faults)
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:

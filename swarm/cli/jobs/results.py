@@ -120,7 +120,7 @@ def results_command(
         missed = report_missed(opened, listing)
         if delivery.save and row.get("is_map"):
             missed += report_conflicts(opened, listing, delivery.save, bool(row["tasks"]["failed"]))
-        missed += delivery.report_unrelocated()
+        missed += delivery.report_faults() + delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}

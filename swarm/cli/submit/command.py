@@ -15,6 +15,7 @@ from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import SubmitArguments
 from swarm.cli.submit.input_files import (
+    awaited_own_pipe,
     piped_input,
     shared_inputs,
     use_workspace,
@@ -164,16 +165,18 @@ def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgume
     use_workspace(workspace, options)
     outputs = {"files": CREATED}
     is_live = not (args.speculative or options.get("quorum"))  # two copies would mix their standard output
+    piped = piped_input(args.stdin)
     built = program(
         words,
         inputs=inputs,
         outputs=outputs,
         write=writable_among(inputs, words[0]) if workspace else [],
-        stdin=piped_input(args.stdin),
+        stdin=piped or None,
         stream=is_live,
         checkpoint=args.checkpoint,
         **options,
     )
+    built.lacks_stdin = piped is None
     name = Path(words[0]).name
 
     def fill(job: ClientJob) -> Kept:
@@ -265,16 +268,14 @@ def _script_input(words: tuple[str, ...], payload: dict[str, Any], args: SubmitA
     is_expected = args.is_module or "-" in words or re.search(r"stdin|input\(", source)
     cure = "--stdin waits for all of it and --no-stdin ignores it"
     try:
-        piped = script_input(bool(is_expected))
+        piped = script_input(bool(is_expected), bool(is_expected) and awaited_own_pipe())
     except InputNotSent as reason:
         complain(f"standard input {reason}, so the script cannot read it; {cure}")
         payload["lacks_stdin"] = True
-        note_input(None)
+        note_input(None if is_expected else b"")  # an update of any other script need not ask for it
         return None
-    note_input(piped or b"")
-    if piped is None:
-        complain(f"no standard input has arrived, so the script runs without it; {cure}")
-    elif piped and not is_expected:
+    note_input(piped)
+    if piped and not is_expected:
         complain("sending standard input to the script; --no-stdin ignores it")
     return piped
 

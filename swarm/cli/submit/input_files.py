@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import select
+import stat
 import sys
 import threading
 from collections.abc import Container, Iterable, Sequence
@@ -146,20 +148,45 @@ def use_workspace(workspace: Workspace | None, options: dict[str, Any]) -> None:
 
 
 def piped_input(is_wanted: bool | None) -> bytes | None:
-    """Return all of standard input, None if there is none.
+    """Return all of standard input; None if nothing has arrived in time, so that reading it must fail.
 
     Args:
-        is_wanted: True waits for it however long it takes, False leaves it alone. None reads a pipe or file,
-            and says so if nothing arrives within `STDIN_PATIENCE_S`.
+        is_wanted: True waits for it however long it takes, False leaves it alone. None waits so only for a
+            pipe that was made for this command, and for any other `STDIN_PATIENCE_S`.
     """
-    first = b"" if is_wanted is False else _first_byte(None if is_wanted else STDIN_PATIENCE_S)
+    first = (
+        b""
+        if is_wanted is False
+        else _first_byte(None if is_wanted or awaited_own_pipe() else STDIN_PATIENCE_S)
+    )
     if first is None:
         complain(
-            f"no standard input arrived in {STDIN_PATIENCE_S:g} s, so the command runs without it; "
+            f"no standard input arrived in {STDIN_PATIENCE_S:g} s, so the command cannot read it; "
             "--stdin waits for it and --no-stdin skips the wait"
         )
+        note_input(None)
+        return None
     note_input(data := first + sys.stdin.buffer.read() if first else b"")
-    return data or None
+    return data
+
+
+def awaited_own_pipe() -> bool:
+    """Wait for standard input if it is a pipe that was made for this command, and return whether it is.
+
+    The parent process has no end of such a pipe, so nobody has merely left it open. Only Linux tells.
+    """
+    parent = os.getppid()
+    try:
+        pipe = os.fstat(sys.stdin.fileno())
+        if sys.platform != "linux" or not stat.S_ISFIFO(pipe.st_mode) or os.getsid(parent) != os.getsid(0):
+            return False
+        if any(os.path.samestat(end.stat(), pipe) for end in Path(f"/proc/{parent}/fd").iterdir()):
+            return False
+    except (AttributeError, OSError, ValueError):  # there is no input, or the parent is another user's
+        return False
+    if not select.select([sys.stdin], [], [], STDIN_PATIENCE_S)[0]:
+        complain("waiting for standard input; --no-stdin ignores it")
+    return True
 
 
 def has_piped_input() -> bool:

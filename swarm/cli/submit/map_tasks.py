@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 BUNDLE_TASKS: Final = 500
 RECORDED_TASKS_MAX: Final = 20_000
-"""The leader keeps a few hundred bytes in memory for the record of each."""
+"""The leader keeps a few hundred bytes in memory for the whole record of each, which reuse needs."""
 
 
 @final
@@ -145,9 +145,9 @@ class MapTasks:
         from swarm.client.progress import is_wanted
 
         added = job.table.bare
+        is_traced = bool(self._args.workspace or self._args.working_dir)
         # The runs of a quorum have to give equal outputs.
-        has_records = len(self._rows) <= RECORDED_TASKS_MAX and not self._args.quorum
-        has_records &= bool(self._args.workspace or self._args.working_dir)  # else tasks are not traced
+        is_brief = len(self._rows) > RECORDED_TASKS_MAX or bool(self._args.quorum)
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages
@@ -156,7 +156,8 @@ class MapTasks:
         with status(progress):
             for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
                 built = self._program(name, tuple(map(self._as_given, row)), number)
-                built.has_record = has_records
+                built.has_record = is_traced and not is_brief
+                built.has_brief_record = is_traced and is_brief
                 job.table.leave_bare(job.builder.add_task(built))
                 if number % BUNDLE_TASKS == 0 or number == len(self._rows):
                     job.builder.bundle()

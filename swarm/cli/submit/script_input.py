@@ -16,16 +16,18 @@ from typing import Final
 
 TIMEOUTS_S: Final = {True: (5.0, 20.0), False: (0.2, 2.0)}
 """For the first byte and for the end, by whether the script seems to read its input."""
+_ENDLESS_S: Final = (1e6, 2e6)
 BYTES_MAX: Final = 256 * 1024 * 1024
 _PIPE_BYTES: Final = 1024 * 1024
+_SILENT: Final = "has not arrived"
 
 
 class InputNotSent(Exception):
     """There is input, but the script does not get it; the message says why."""
 
 
-def script_input(is_expected: bool) -> bytes | None:
-    """Return all of standard input, None if nothing has arrived in time; raises InputNotSent."""
+def script_input(is_expected: bool, is_patient: bool = False) -> bytes:
+    """Return all of standard input, however long it takes if this `is_patient`; raises InputNotSent."""
     try:
         descriptor = sys.stdin.fileno()
         mode = os.fstat(descriptor).st_mode
@@ -37,10 +39,10 @@ def script_input(is_expected: bool) -> bytes | None:
         return b""
     if stat.S_ISCHR(mode):
         return b""
-    first_s, end_s = TIMEOUTS_S[is_expected]
+    first_s, end_s = _ENDLESS_S if is_patient else TIMEOUTS_S[is_expected]
     if os.name == "posix":
         if not select.select([descriptor], [], [], first_s)[0]:
-            return None
+            raise InputNotSent(_SILENT)
         if sys.platform == "linux" and stat.S_ISFIFO(mode):
             with contextlib.suppress(OSError):
                 if (copy := _peek(descriptor, end_s)) is not None:
@@ -80,7 +82,7 @@ def _peek(pipe: int, timeout_s: float) -> bytes | None:
         )
 
 
-def _consume(descriptor: int, first_s: float, end_s: float) -> bytes | None:
+def _consume(descriptor: int, first_s: float, end_s: float) -> bytes:
     data, given_up = bytearray(), threading.Event()
 
     def read() -> None:
@@ -98,9 +100,7 @@ def _consume(descriptor: int, first_s: float, end_s: float) -> bytes | None:
     reader.join(end_s - first_s if data else 0)
     if reader.is_alive():
         given_up.set()
-        if not data:
-            return None
-        raise InputNotSent(f"did not end within {end_s:g} s")
+        raise InputNotSent(f"did not end within {end_s:g} s" if data else _SILENT)
     if len(data) > BYTES_MAX:
         raise InputNotSent(f"has more than {BYTES_MAX >> 20} MiB")
     return bytes(data)

@@ -137,3 +137,8 @@ class OpenJob:
         traceback: types.TracebackType | None,
     ) -> None:
         self.close(cancel=error is not None)
+        job = self._job
+        failures = job.failures.copy()
+        if error is None and job.meta["on_error"] == "fail" and not job.is_quiet():
+            if failures and not any(map(job.unretrieved.is_dismissed, failures)):
+                job.unretrieved.add(*next(iter(failures.items())))

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import unsaved_error
+from swarm.client.specs.allowed_misses import refuse_faults
 from swarm.client.specs.environments import with_variables
 from swarm.client.specs.parts import Data, Inputs
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
@@ -147,11 +148,13 @@ class ReturnedFiles:
         layer = outputs[-2].data or job.mesh.fetch_output(job.job, task, len(outputs) - 2)[0]
         with self._lock:
             self._behind_saved |= _reachable(task, self._children, self._behind_saved)
+        faults: list[str] = []
         with self._saving:
             for name, changes in sorted(layers.combined(layers.layer_untrusted(layer)).items()):
                 if changes[0].kind in (layers.FILE, layers.LINK, layers.REMOVED):
                     name = self._place_for(task, name, changes[0])  # noqa: PLW2901
-                apply_changes(self._own.root / name, changes)
+                faults += apply_changes(self._own.root / name, changes)
+        refuse_faults(faults)
 
     def _place_for(self, task: int, name: str, change: Change) -> str:
         """Return another name for a file if a task that this one could not see has saved its own there."""

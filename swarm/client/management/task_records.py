@@ -102,6 +102,6 @@ def finished_tasks(opened: Session, job: bytes, of_graph: bool = False) -> Itera
             with contextlib.suppress(Refused, DecodeError):
                 if outputs:
                     record = record_in(packed)
-                elif number >= 0 and (data or not is_lost):
+                elif data or (number >= 0 and not is_lost):
                     record = task_record_untrusted(data or opened.fetch_output(job, task, number)[0])
             yield task, FinishedTask(is_lost, record, payload, environment, given, key, name, outputs, origin)

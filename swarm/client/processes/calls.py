@@ -150,7 +150,7 @@ class ActorCalls(FutureSource):
         self._caller = caller
         self._label = label
         self._concurrency = concurrency
-        self._unretrieved = UnretrievedErrors()
+        self._unretrieved = UnretrievedErrors(fails_program=True)
         self._held: deque[tuple[CallFuture, bytes, list[Input]]] = deque()
 
     def start(self, name: str, tag: int, payload: bytes, inputs: list[Input], retries: int) -> CallFuture:

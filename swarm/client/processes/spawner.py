@@ -147,7 +147,7 @@ class Spawner:
         atexit.unregister(self.wait_for_output)
         self.wait_for_output()
         self._jobs.clear()
-        unretrieved = UnretrievedErrors()
+        unretrieved = UnretrievedErrors(fails_program=True)
         while self._unasked:
             pid, job = self._unasked.popitem()
             if job.failures and not cancel and pid not in self.site.mailbox().caller.known_failures:

@@ -27,6 +27,7 @@ from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.jobs.reruns import script_folder
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
+from swarm.client.program_end import fail_at_exit
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
@@ -89,7 +90,7 @@ class _Script:
         ]
         self._earlier: dict[bool, EarlierRuns] = {}
         self._taken: set[bytes] = set()
-        atexit.register(self._warn_of_unmatched)
+        atexit.register(self._refuse_unmatched)
 
     def earlier_runs(self, mesh: WorkSession, is_asked: bool) -> EarlierRuns:
         """Return the runs of its earlier attempts and retried jobs, and if asked those of its folder."""
@@ -98,9 +99,10 @@ class _Script:
             self._earlier[is_asked] = EarlierRuns([*self._submissions, *others], self._taken)
         return self._earlier[is_asked]
 
-    def _warn_of_unmatched(self) -> None:
+    def _refuse_unmatched(self) -> None:
         for pattern in sorted(self.unmatched):
-            say(f"swarm: warning: --rerun {pattern!r} has matched no task; `swarm job` lists them\n")
+            say(f"swarm: --rerun {pattern!r} has matched no task; `swarm job` lists them\n")
+            fail_at_exit()
 
 
 _scripts: Final[dict[str, _Script]] = {}

@@ -10,8 +10,10 @@ import contextlib
 import functools
 import mmap
 import os
+import posixpath
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
@@ -273,6 +275,11 @@ class _Pair:
             is_there = self._digest_now(name) not in (ABSENT, FOLDER)
             if name in self._appended:
                 return f"they append to {name!r}"
+            folder, last = posixpath.split(name)
+            patterns = record.wildcards.get(folder or ".", ()) if name in record.created else ()
+            is_observed = name in record.asked or any([fnmatchcase(last, pattern) for pattern in patterns])
+            if is_observed and self._digest_now(name) != ABSENT:
+                return f"{name!r} exists now"
             if name in self._left and not self._is_as_left(name) and (is_there or name not in record.created):
                 return f"{name!r} has changed"
         return ""

@@ -90,8 +90,9 @@ class RecordCheck:
         self.indexes = [index_of(layer_untrusted(layer.read())) for layer in layers]
         self._settings = SettingsCheck(mesh, records.values(), environment)
         self._identity = workspace_in(environment)
+        self._saved_by_update = updated.own if updated else set()
         self._workspace = functools.cache(
-            lambda: WorkspaceVersion(environment, script, updated.own if updated else ())
+            lambda: WorkspaceVersion(environment, script, self._saved_by_update)
         )
         self._consumed = updated.consumed if updated else {}
         self._modules = loaded_modules()
@@ -174,10 +175,16 @@ class RecordCheck:
                 return True
             if record.inherited.get(encoded(name), TAIL)[:1] != TAIL:
                 return True
+            if name in record.asked and name not in self._saved_by_update:
+                return False
             # Its own result, once it is saved, is no change.
             has_read = name in record.read and record.versions[name] != ()
             return not has_read and self._workspace().has_entry(name, written.get(encoded(name), b""), True)
 
+        for name in record.asked:
+            # Also after an update, it may have to empty a folder.
+            if self._workspace().is_folder(name) and encoded(name) not in record.inherited:
+                return f"{name!r} exists now"
         name = self._workspace().first_change(record, is_skipped, unlisted)
         return name and f"{name!r} has changed"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from swarm.core.errors import StorageError
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 
 
@@ -23,3 +24,9 @@ def may_miss(path: Path | str) -> bool:
     """Return whether the user accepts results that were made without a path of this computer."""
     real = Path(os.path.realpath(os.path.expanduser(path)))  # noqa: PTH111 - likewise
     return allows_missing() or any(map(real.is_relative_to, allowed_paths()))
+
+
+def refuse_faults(faults: list[str]) -> None:
+    """Raise StorageError for the first of some `ResultWriter.faults`, unless the user accepts them."""
+    if faults and not allows_missing():
+        raise StorageError(f"{faults[0]}; {ALLOW_MISSING_VARIABLE}=1 accepts the results as they are")

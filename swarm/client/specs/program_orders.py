@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
-from swarm.client.specs.options import with_tag
+from swarm.client.specs.options import at_level, with_tag
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
@@ -14,6 +14,7 @@ from swarm.core.machines import ARCH_TAG, PROGRAM_HEAD_SIZE, needed_tag
 from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import RECORD, TaskOptions
+from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -71,8 +72,12 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
         order["created"] = created
         if program.options.validation is not None:
             order["compared"] = True
-    if program.has_snapshots:
-        order[PAYLOAD_KEY] = True
+    flags = {
+        PAYLOAD_KEY: program.has_snapshots,
+        "brief_record": program.has_brief_record,
+        "lacks_stdin": program.lacks_stdin,
+    }
+    order.update({key: True for key, is_set in flags.items() if is_set})
     if program.has_size:
         order["size"] = 0
     if program.writable:
@@ -103,6 +108,8 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
+    if program.has_brief_record or program.lacks_stdin:
+        options = at_level(options, LEVEL_0_10)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

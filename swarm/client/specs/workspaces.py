@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say
-from swarm.client.specs.allowed_misses import may_miss
+from swarm.client.specs.allowed_misses import may_miss, refuse_faults
 from swarm.client.specs.held_writes import HeldWrites, holder
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
@@ -205,13 +205,17 @@ class SessionFiles:
         if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
             from swarm.trees.results import ResultWriter  # it loads SQLite
 
-            self._writers[workspace] = ResultWriter(workspace.top, say_line, before_change=workspace.preserve)
+            writer = ResultWriter(workspace.top, say_line, before_change=workspace.preserve)
+            writer.begun = self._writers.get(workspace, writer).begun
+            self._writers[workspace] = writer
         workspace.has_edits |= bool(originals)
         self._writers[workspace].commit(staged, label, key)
+        faults = self._writers[workspace].take_faults(self._written.get(workspace, ()))
         workspace.note_returned(own)
         self._written.setdefault(workspace, set()).update(
             map(workspace.header.layout.own_name, [*names, *originals])
         )
+        refuse_faults(faults)
 
     def _take_writes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)

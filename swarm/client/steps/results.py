@@ -16,7 +16,6 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
-from swarm.client.console.stderr import say_once
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.results import Listing, Result
 from swarm.client.management.task_records import without_origin
@@ -27,7 +26,6 @@ from swarm.wire.messages import ENCODING_DIRECTORY
 from swarm.wire.stacks import freed_size
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.edges import MissingEdge
 from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
 from swarm.workspace.steps.records import StepRecord, from_behind_task_record, step_records_untrusted
@@ -207,18 +205,6 @@ class StepResults:
                 [one for one in some if one.kind == TAIL and last[one.name][0].kind in TAILS]
             ):
                 yield _archive(step, tails, dict.fromkeys(tails, Original(b"", 0, APPENDED)), {})
-
-
-def kept_as_it_was(scratch: dict[str, MissingEdge], root: Path) -> list[str]:
-    """Return, and tell of, those `scratch_files` that must not replace a file in a folder."""
-    names = [name for name in sorted(scratch) if os.path.lexists(root / name)]
-    for name in names:
-        say_once(
-            f"{name!r} stays as it was, since tasks {scratch[name].writer.name!r} and "
-            f"{scratch[name].user.name!r} both write it; "
-            "if you want the version of one, let that need the other"
-        )
-    return names
 
 
 def _placed(record: StepRecord, task: int, name: str, is_reused: bool) -> StepRecord:

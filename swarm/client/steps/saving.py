@@ -18,8 +18,8 @@ from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
-from swarm.client.specs.allowed_misses import may_miss
-from swarm.client.steps.results import LayerFreed, StepResults, kept_as_it_was
+from swarm.client.specs.allowed_misses import allows_missing, may_miss
+from swarm.client.steps.results import LayerFreed, StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
@@ -30,7 +30,7 @@ from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.edges import MissingEdge, missing_edges, scratch_files, why_unverified
+from swarm.workspace.steps.edges import missing_edges, why_unverified
 from swarm.workspace.steps.layers import TAIL
 from swarm.workspace.steps.unpacking import apply_changes
 from swarm.workspace.tracing.builds import absent_here
@@ -58,6 +58,7 @@ class FileSaver:
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(self._mesh)
         self._submitted_at = cast("float", job.meta.get("submitted_at", 0.0))
+        self._faults: list[str] = []
         self._saved_tasks: set[int] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
 
@@ -90,7 +91,10 @@ class FileSaver:
             return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
         if self._is_of_task:
             self._repeat_uses(records or [run for step in steps for run in self._results.records(step)])
-        self._save_new(steps, scratch_files(records))
+        self._save_new(steps)
+        if state and self._faults and not allows_missing():
+            cure = f"{ALLOW_MISSING_VARIABLE}=1 accepts the results as they are"
+            return GraphError(f"{self._faults[0]}; {cure}")
         if state != "done":
             return None
         if error := self._missed_error(listing) or self._late_error(listing, steps):
@@ -120,17 +124,14 @@ class FileSaver:
     def _steps(self, listing: Listing) -> list[Result]:
         return [outputs[-1] for outputs in listing if outputs[-1].step]
 
-    def _save_new(self, steps: list[Result], scratch: dict[str, MissingEdge]) -> None:
+    def _save_new(self, steps: list[Result]) -> None:
         new = [step for step in steps if step.task not in self._saved_tasks]
         files = layers.combined(itertools.chain(*self._results.changes(new)))
-        unsaved = {name: scratch[name] for name in scratch.keys() & files.keys() - self._saved.keys()}
-        for name in kept_as_it_was(unsaved, self._root):
-            del files[name]
         if isinstance(self._folder, Path):
             for name in sorted(files):
                 first = files[name][0]
                 if first.kind == TAIL or self._saved.get(name, (0, 0)) <= first.order:
-                    apply_changes(self._root / name, files[name])
+                    self._faults += apply_changes(self._root / name, files[name])
         else:
             self._commit(self._folder, steps, set(files))
         self._saved_tasks.update([step.task for step in new])
@@ -148,6 +149,7 @@ class FileSaver:
                 keep = KeptOriginals(root, _say).keeper(archive, staged.doubts)
                 writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
                 workspace.note_returned(new)
+        self._faults += writer.take_faults(workspace.returned)
 
     def _late_error(self, listing: Listing, steps: list[Result]) -> SwarmError | None:
         if stored := self._results.unrelocated(steps):

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 import swarm
 from swarm import adapter
+from swarm.adapter.exits import only_print_unread_errors
 from swarm.compat.ray.alias import Installer, is_installed
 from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.runtime_env import environment_of, expand_variables, merged
@@ -282,6 +283,7 @@ def init(
                 "resources": {name: int(-(-count // 1)) for name, count in units.items() if count},
             }
             shows_output = log_to_driver is not False
+            only_print_unread_errors()  # as Ray does
             _state.mesh, _state.owns_mesh, folder = _open(address, node, environment, shows_output)
             context = Context(
                 None, "", "", namespace or str(uuid.uuid4()), dict(runtime_env or {}), shows_output

@@ -135,6 +135,10 @@ def _tell_pattern(event: str, args: tuple[Any, ...]) -> None:
     if event in _GLOBS:
         at, start = _GLOBS[event]
         os.access(_MARK + (start.encode() + os.fsencode(args[at])).hex(), os.F_OK)
+    elif event == "os.mkdir":
+        caller = sys._getframe(1)  # noqa: SLF001 - documented
+        if caller.f_code.co_name == "makedirs" and caller.f_back and caller.f_back.f_code is caller.f_code:
+            os.access(f"{os.fsdecode(args[0])}/.//.", os.F_OK)  # `swarm.workspace.paths.MADE_AS_PARENT`
 
 
 def audited_caller(event: str, frame: FrameType) -> FrameType:

@@ -275,6 +275,8 @@ def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool 
             row.extend([bytes(job.keys[index * DIGEST_SIZE : (index + 1) * DIGEST_SIZE]), spec.name, made])
         elif spec.kind == KIND_PROGRAM and not job.has_steps:
             row[4], row[6] = spec.payload, _inputs_of(job, task)
+            if number < 0 and outputs:
+                row[3] = outputs[0].record  # a brief one
         rows.append(row)
         size += len(pack(row))
     job.tasks.repack(mark)

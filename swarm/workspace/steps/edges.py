@@ -9,7 +9,7 @@ from __future__ import annotations
 import bisect
 import posixpath
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, TypeAlias, final
 
@@ -99,17 +99,11 @@ def missing_edges(records: Iterable[StepRecord], begun: Iterable[str] = ()) -> l
     """
     graph = _Graph(records, begun)
     found: dict[frozenset[int], MissingEdge] = {}
-    for edge in graph.conflicts(graph.uses_of):
+    for edge in graph.conflicts():
         found.setdefault(frozenset([edge.user.order[0], edge.writer.order[0]]), edge)
         if len(found) == EDGES_MAX:
             break
     return list(found.values())
-
-
-def scratch_files(records: Iterable[StepRecord]) -> dict[str, MissingEdge]:
-    """Return by name the files whose last version depends on which of two steps runs first."""
-    graph = _Graph(records)
-    return {edge.file: edge for edge in graph.conflicts(graph.last_changes_of) if edge.use != "looks for"}
 
 
 def why_unverified(runs: list[StepRecord]) -> str:
@@ -131,7 +125,7 @@ def why_unverified(runs: list[StepRecord]) -> str:
 
 @final
 class _Graph:
-    def __init__(self, records: Iterable[StepRecord], begun: Iterable[str] = ()) -> None:
+    def __init__(self, records: Iterable[StepRecord], begun: Iterable[str]) -> None:
         runs = self._runs = sorted(records, key=lambda run: run.order)
         self._changes = defaultdict[str, list[tuple[StepRecord, _Outcome]]](list)
         self._by_folder = defaultdict[str, dict[str, None]](dict)  # names that appear or disappear
@@ -152,13 +146,13 @@ class _Graph:
                     if is_renamed:
                         self._by_folder[posixpath.dirname(name) or "."][name] = None
 
-    def conflicts(self, uses_of: Callable[[StepRecord], Iterator[_Use]]) -> Iterator[MissingEdge]:
-        """Yield those of some uses. Most have seen the only version of their name, and need no order."""
+    def conflicts(self) -> Iterator[MissingEdge]:
+        """Yield all of them. Most uses have seen the only version of their name, and need no order."""
         outcomes = {name: {outcome for _, outcome in changes} for name, changes in self._changes.items()}
         contested = {
             use.name
             for run in self._runs
-            for use in uses_of(run)
+            for use in self._uses_of(run)
             if any(map(use.minds, outcomes.get(use.name, ())))
         }
         targets = [run for name in contested for run, _ in self._changes[name]]
@@ -173,17 +167,11 @@ class _Graph:
                     number = order.numbers[step]
                     if step < run.order[0] and order.next_unordered(run.order[0], number) > number:
                         yield MissingEdge(run, "looks for", path, writer)
-            for use in uses_of(run):
+            for use in self._uses_of(run):
                 if use.name in writers and (other := writers[use.name].rival(use)):
                     yield MissingEdge(run, use.verb, use.name, other)
 
-    def last_changes_of(self, run: StepRecord) -> Iterator[_Use]:
-        """Yield the changes of a run that no later one replaces, and no other reads."""
-        for name in run.changes:
-            if name not in self._passed_on and name in self._changes and self._changes[name][-1][0] is run:
-                yield _change_of(run, name)
-
-    def uses_of(self, run: StepRecord) -> Iterator[_Use]:
+    def _uses_of(self, run: StepRecord) -> Iterator[_Use]:
         """Yield all that an unordered run must not change."""
         own = {*run.made, *run.changes}
         appended = {name for name, change in run.changes.items() if change[0] in TAILS}

@@ -77,6 +77,7 @@ class TaskRecord(NamedTuple):
         read_back: those of `created` that the command of a map has read afterwards.
         wildcards: of such a command, as in `StepRecord`.
         report: of a function, the pickle of its `swarm.state.script_state.Report` if it has made one.
+        asked: the names that it has looked for and then created; see `swarm.workspace.observer.Begun`.
     """
 
     node: str
@@ -101,6 +102,7 @@ class TaskRecord(NamedTuple):
     read_back: tuple[str, ...] = ()
     wildcards: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
     report: bytes = b""
+    asked: tuple[str, ...] = ()
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
@@ -136,6 +138,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.imported,
             record.of_imports,
             record.read_back,
+            record.asked,
             *dict(record.wildcards).values(),
             *record.node_files,
         ]

@@ -8,7 +8,7 @@ import networkx
 import pytest
 
 from swarm.workspace.observations import Seen
-from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
+from swarm.workspace.steps.edges import missing_edges, why_unverified
 from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
 from swarm.workspace.steps.layers import FILE, TAIL
 from swarm.workspace.steps.reachability import Reachability
@@ -40,8 +40,6 @@ def test_steps_are_ordered_if_a_path_joins_them(seed):
 def test_a_scratch_file_is_a_conflict_only_once_another_step_reads_it():
     runs = [run(0, writes=["tmp"]), run(1, writes=["tmp"])]
     assert missing_edges(runs) == []
-    assert list(scratch_files(runs)) == ["tmp"]
-    assert scratch_files([*runs, run(2, [0, 1], writes=["tmp"])]) == {}
     (edge,) = missing_edges([*runs, run(2, [0, 1], reads=[("tmp", 1)])])
     assert (edge.user.name, edge.file, edge.writer.name) == ("0", "tmp", "1")
 
@@ -96,7 +94,6 @@ def cost_of(runs):
     sys.setprofile(count)
     try:
         assert missing_edges(runs) == []
-        scratch_files(runs)
         why_unverified(runs)
         return calls, tracemalloc.get_traced_memory()[1]
     finally:

@@ -6,8 +6,10 @@ import weakref
 from collections.abc import Callable
 from typing import Final, final
 
+from swarm.client import program_end
 from swarm.client.console.stderr import say
 from swarm.core.errors import SwarmError, TaskFailed
+from swarm.exec.runtime.this_task import is_in_task
 
 PRINTED_MAX: Final = 20
 """Different errors of one job or actor."""
@@ -21,9 +23,11 @@ class UnretrievedErrors:
 
     Attributes:
         first_dropped: the first task whose error was printed since its last future is gone.
+        fails_program: whether an unread error decides the exit code, although no close raises it.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, fails_program: bool = False) -> None:
+        self.fails_program = fails_program
         self._texts: dict[int, str] = {}  # by task; "" when its error is not to be printed
         self._printed: set[str] = set()
         self._finalizer: object = None
@@ -36,6 +40,8 @@ class UnretrievedErrors:
             self._texts.setdefault(task, f"{error}: {cause!r}" if cause is not None else str(error))
             if self._finalizer is None:
                 self._finalizer = weakref.finalize(self, _print_all, self._texts, self._printed)
+                if self.fails_program and not (program_end.lenient.is_set() or is_in_task()):
+                    program_end.unread.append(self)
 
     def dismiss(self, task: int) -> None:
         """Never print the error of a task, present or future: somebody takes care of it."""

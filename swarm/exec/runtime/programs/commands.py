@@ -23,17 +23,24 @@ from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.programs.context import Stream, TaskContext
 from swarm.exec.runtime.programs.input_status import restore, statuses_in
 from swarm.exec.runtime.programs.orders import ProgramOrder, checked_index, map_of, own_variant
-from swarm.exec.runtime.programs.process import FAILED_STDOUT_SIZE_MAX, PIECE_SIZE, Command, ProgramProcess
+from swarm.exec.runtime.programs.process import (
+    FAILED_STDOUT_SIZE_MAX,
+    PIECE_SIZE,
+    UNREADABLE,
+    Command,
+    ProgramProcess,
+)
 from swarm.exec.runtime.programs.undeclared_files import undeclared_files
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.remaining_doubts import with_unstarted
-from swarm.wire.facts import Output
+from swarm.wire.facts import RECORD_BYTES_MAX, Output
 from swarm.wire.messages import ENCODING_RAW
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
+    from swarm.workspace.steps.task_record import TaskRecord
 
 _SMALL_BYTES_MAX: Final = 16 * 1024
 """Of an input that stays in the tree after its task."""
@@ -106,13 +113,16 @@ def run_program(
         if order.has_size:
             outputs[0] = context.writer.keep(0, ENCODING_RAW, str(process.streamed_bytes).encode())
         if order.has_record:
-            outputs.append(
-                context.writer.keep(len(outputs), ENCODING_RAW, _record(context, command, process))
-            )
+            record = _record(context, command, process).packed()
+            outputs.append(context.writer.keep(len(outputs), ENCODING_RAW, record))
+        brief = _brief(_record(context, command, process)) if order.has_brief_record else b""
         if task_files is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = task_files.keep(order.created, command.label, context.writer, stream)
         if step and task_files:
             step.originals = task_files.created.gather(stream)
+        if brief:
+            first = outputs[0]
+            outputs[0] = Output(first.digest, first.size, first.encoding, first.data, first.unstarted, brief)
         return with_unstarted(outputs, process.trace)
 
 
@@ -165,6 +175,8 @@ def _word(item: Any, files: InputFiles, folder: Path) -> str:
 
 
 def _stdin_of(order: ProgramOrder, files: InputFiles) -> Path | None:
+    if order.lacks_stdin:
+        return UNREADABLE
     stdin = None if order.stdin is None else files.place(order.stdin)
     if stdin is not None and stdin.is_dir():
         raise wrong(f"the stdin of program {order.label!r} is a directory; give it one file")
@@ -199,8 +211,9 @@ def _run(
         try:
             process.finish(PIECE_SIZE if task_files is None else FAILED_STDOUT_SIZE_MAX)
         except AttemptFailed as error:
-            if order.has_record and process.seen is not None:  # it may have missed another task's file
-                error.records = _record(context, command, process)
+            # It may have missed another task's file.
+            if (order.has_record or order.has_brief_record) and process.seen is not None:
+                error.records = _record(context, command, process).packed()
             raise
     return process
 
@@ -270,7 +283,7 @@ def _collect(
     return outputs
 
 
-def _record(context: TaskContext, command: Command, process: ProgramProcess) -> bytes:
+def _record(context: TaskContext, command: Command, process: ProgramProcess) -> TaskRecord:
     from swarm.exec.runtime.reuse.recording import record_of  # only maps need it
 
     layout = context.folder.layout()
@@ -279,8 +292,20 @@ def _record(context: TaskContext, command: Command, process: ProgramProcess) -> 
     make = partial(record_of, process.trace, process.seen, command.folder, layout, node_home, search_path)
     # With added folders, only the tracer knows where the run's paths have led.
     record = context.folder.traced(make) if layout and layout.top else make()
-    is_needed = record.listed or not record.versions.keys().isdisjoint(record.created)
+    is_needed = record.listed or record.created
     if is_needed and (tracer := context.folder.tracer()):
-        read_back, wildcards = tracer.explanations()
-        record = record._replace(read_back=read_back, wildcards=wildcards)
-    return record.packed()
+        record = record._replace(**tracer.explanations())
+    return record
+
+
+def _brief(record: TaskRecord) -> bytes:
+    """Return the part of a record by which conflicts are found; b"" if no file of the workspace is in it."""
+    if not (record.written or record.listed or record.versions.keys() - {"."}):
+        return b""
+    inside = {os.path.basename(name) for name in record.versions}  # noqa: PTH119 - a Path costs more
+    sought = tuple(inside.intersection(record.sought))
+    brief = record._replace(obstacle="they have no record of what they read", sought=sought)
+    brief = brief._replace(digests={}, node_files=(), modules={})
+    if len(packed := brief.packed()) > RECORD_BYTES_MAX:  # its writes may still matter to other tasks
+        packed = brief._replace(read=(), versions={}, sought=(), asked=()).packed()
+    return packed if len(packed) <= RECORD_BYTES_MAX else b""

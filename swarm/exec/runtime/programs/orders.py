@@ -4,7 +4,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 
 * ``argv``: list of text; an item ``{"input": i}`` becomes the path of input i as a file, and
   `SLOT_MARK` in a text the program's slot on this node;
-* ``stdin``: the input that is its standard input;
+* ``stdin``: the input that is its standard input; with ``lacks_stdin``, reading fails;
 * ``inputs``, ``outputs``: maps from a path in the scratch folder to the index of an input or output;
 * ``write``: paths among the inputs that the program may write to; they are copies of its own;
 * ``times``: modification times of such inputs by path, in nanoseconds;
@@ -16,6 +16,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node;
+* ``brief_record``: `Output.record` of the first output says what it has used of its workspace;
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
 A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes),
@@ -64,6 +65,8 @@ class ProgramOrder:
         if self.created is not None and self.environment.get(CHECKPOINT_VARIABLE):
             self.environment["PYTHONUNBUFFERED"] = "1"  # as for scripts: a checkpoint has no buffers
         self.has_record = output_count > 1 and order.get("record") is True
+        self.has_brief_record = bool(order.get("brief_record"))
+        self.lacks_stdin = bool(order.get("lacks_stdin"))
         self.has_size = order.get("size") == 0
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))

@@ -19,7 +19,7 @@ from swarm.exec.runtime.watcher.call_observer import CallObserver, shared_byte
 from swarm.exec.runtime.workspace.audited_calls import request_for
 from swarm.exec.runtime.workspace.locked_opens import EVENTS, STARTS, audit_tests, listen, unheard
 from swarm.workspace.observations import Observations
-from swarm.workspace.observer import TaskObserver, installation
+from swarm.workspace.observer import Begun, TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, Request
 from swarm.workspace.paths import UNOBSERVED
 from swarm.workspace.steps.listings import Listings
@@ -47,9 +47,7 @@ class AuditedUses:
         _posixsubprocess.fork_exec = _announced(_posixsubprocess.fork_exec)
         listen(EVENTS.union(_HIDING), self._on_event)
 
-    def take_call(
-        self, activity: Path, _search_path: list[str]
-    ) -> tuple[Trace, Observations, list[str], list[str]] | None:
+    def take_call(self, activity: Path, _search_path: list[str]) -> tuple[Trace, Observations, Begun] | None:
         """Return what `Watcher.take_call` does."""
         tree = self._tree
         last = self._call
@@ -67,7 +65,7 @@ class AuditedUses:
             last.note(None)
             self._call.note(None)
         trace = last.paths.with_paths(Trace(True, effect=unheard(last.effect)))
-        return trace, tree.watcher.observations_of(last.paths, listings), *last.paths.begun()
+        return trace, tree.watcher.observations_of(last.paths, listings), last.paths.begun()
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
         if self._call is None:

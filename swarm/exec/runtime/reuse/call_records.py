@@ -173,7 +173,7 @@ class CallRecords:
         search = os.get_exec_path()
         observed = self._calls.take_call(self._path, search)
         assert observed is not None, "the first record began with this object"
-        trace, self.seen, begun, folders = observed
+        trace, self.seen, begun = observed
         if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
             trace = attempt.trace
         if not is_import:  # the script's values replace what an import has computed
@@ -191,15 +191,16 @@ class CallRecords:
         meant = [portable_name(header.layout.top + name) for name in self.seen.missed if name[0] != "/"]
         node_files += [NodeFile(name, "", "") for name in meant if name.startswith(HIDDEN)]
         # What a task appends to depends on whether the file was there. Its own folders do not count.
-        versions = dict.fromkeys(map(header.layout.own_name, begun), ()) | own.versions
+        versions = dict.fromkeys(map(header.layout.own_name, begun.files), ()) | own.versions
         # An ancestor may come to write the file behind a link.
         targets = self._tree.untraced(behind_links, self._tree.folder, own.versions)
         versions = dict(zip(targets, own.versions.values(), strict=True)) | versions
-        for name in map(header.layout.own_name, folders):
+        for name in map(header.layout.own_name, begun.folders):
             if versions.get(name) == ():
                 del versions[name]
         searched = tuple([file.name for file in node_files if file.name in self._import_path])
-        return own._replace(node_files=tuple(node_files), versions=versions, of_imports=searched)
+        asked = tuple(map(header.layout.own_name, begun.asked))
+        return own._replace(node_files=tuple(node_files), versions=versions, of_imports=searched, asked=asked)
 
     def _remember(self, own: TaskRecord) -> None:
         """Let all later calls depend on what one has used."""
@@ -209,7 +210,7 @@ class CallRecords:
             for name, version in own.versions.items()
             if name not in own.created
         }
-        own = own._replace(versions=versions)
+        own = own._replace(versions=versions, asked=())
         self._remembered = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
         self._packed = self._completed(self._remembered, has_layers=False)
 
@@ -341,5 +342,6 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         modules=own.modules | earlier.modules,
         imported=tuple(sorted({*earlier.imported, *own.imported})),
         loads_code=earlier.loads_code or own.loads_code,
+        asked=own.asked,
         of_imports=tuple(sorted({*earlier.of_imports, *own.of_imports} - data)),
     )

@@ -11,7 +11,7 @@ import stat
 from collections import ChainMap
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import Final, final
+from typing import Any, Final, final
 
 from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes, missed_note
 from swarm.exec.ipc.node_requests import is_stop_announced
@@ -36,7 +36,7 @@ from swarm.workspace.folders.view import ANCESTORS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Entry, Header
 from swarm.workspace.observations import Observations
-from swarm.workspace.observer import TaskObserver, installation
+from swarm.workspace.observer import Begun, TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, OPEN, RUN, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.source import MISSED
@@ -146,14 +146,16 @@ class Watcher(TraceServer):
         self._stops_early = False
         return super().end_command()
 
-    def explanations(self) -> tuple[tuple[str, ...], dict[str, tuple[str, ...]]]:
-        """Return `TaskRecord.read_back` and `TaskRecord.wildcards` of the command that has ended."""
+    def explanations(self) -> dict[str, Any]:
+        """Return `read_back`, `wildcards` and `asked` for the `TaskRecord` of the command that has ended."""
         assert self._listings is not None, "`adopt` comes first"
         assert self._of_command is not None, "a command has ended"
         own_name = self.files.header.layout.own_name
         patterns = self._listings.patterns(has_links=False)
         wildcards = {own_name(folder): some for folder, some in patterns.items()}
-        return tuple(map(own_name, self._of_command.read_back())), wildcards
+        read_back = tuple(map(own_name, self._of_command.read_back()))
+        asked = tuple(map(own_name, self._of_command.begun().asked))
+        return {"read_back": read_back, "wildcards": wildcards, "asked": asked}
 
     def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
         """Return the record so far, the tree's root and the node's home, and begin a full record."""
@@ -164,13 +166,8 @@ class Watcher(TraceServer):
         is_complete &= self.files.header.is_watched  # else io_uring is allowed
         return seen._replace(is_complete=is_complete), self._tree.root, self._node_home
 
-    def take_call(
-        self, activity: Path, search_path: list[str]
-    ) -> tuple[Trace, Observations, list[str], list[str]] | None:
-        """Return what the executor has done since it last asked, None at first; see `CallObserver`.
-
-        The lists are those of `TaskObserver.begun`.
-        """
+    def take_call(self, activity: Path, search_path: list[str]) -> tuple[Trace, Observations, Begun] | None:
+        """Return what the executor has done since it last asked, None at first; see `CallObserver`."""
         last, root, trace = self._call, Path(self._tree.root), self._tracer.recorder.end()
         byte = shared_byte(activity) if last is None else last.activity
         self._call = CallObserver(self._observer_for(str(root)), byte, Path(self._node_home))
@@ -179,7 +176,7 @@ class Watcher(TraceServer):
         if last is None:
             return None
         trace = last.paths.with_paths(trace._replace(effect=last.effect()))
-        return trace, last.paths.observations(self._tree.entries), *last.paths.begun()
+        return trace, last.paths.observations(self._tree.entries), last.paths.begun()
 
     def watch_variables(self, names: Collection[str], secrets: Collection[str]) -> None:
         """Stop work that needs one of some variables; see `VariableUses`."""

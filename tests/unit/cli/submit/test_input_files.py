@@ -26,7 +26,7 @@ def test_where_files_are_placed_and_which_were_forgotten(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("written", "is_wanted", "expected"), [(b"ab\0", None, b"ab\0"), (b"", True, None), (b"ab", False, None)]
+    ("written", "is_wanted", "expected"), [(b"ab\0", None, b"ab\0"), (b"", True, b""), (b"ab", False, b"")]
 )
 def test_piped_input(monkeypatch, written, is_wanted, expected):
     source, sink = os.pipe()
@@ -39,6 +39,7 @@ def test_piped_input(monkeypatch, written, is_wanted, expected):
 
 def test_a_pipe_that_nobody_writes_to_is_given_up_with_a_notice(monkeypatch, capsys):
     monkeypatch.setattr(input_files, "STDIN_PATIENCE_S", 0.01)
+    monkeypatch.setattr(os, "getppid", os.getpid)  # which holds the other end
     source, sink = os.pipe()
     with os.fdopen(source) as stdin, os.fdopen(sink, "w"):
         monkeypatch.setattr("sys.stdin", stdin)
