@@ -10,6 +10,7 @@ from swarm.client.specs.sendable import checked_text, shown
 from swarm.core.errors import ConfigError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.wire.facts import digest_of
+from swarm.wire.job_part import DIGEST_KEY
 
 _DOMAIN: Final = b"swarm submit --id "
 
@@ -32,7 +33,7 @@ def name_work(job: ClientJob, word: object, keep: Sequence[Hashable] = ()) -> No
     if "keep_s" in job.meta:
         about += f"{job.meta['keep_s']}s\0"
     job.meta["submitter"] = f"--id {word}"
-    for key in ("parent", "submitted_at", "script", "origins"):
+    for key in ("parent", "submitted_at", "script", "origins", DIGEST_KEY):  # a rotation changes that key
         job.meta.pop(key, None)
     job.rename(digest_of(_DOMAIN + about.encode() + job.builder.content())[:JOB_ID_SIZE])
     job.builder.add_catalog()
