@@ -31,7 +31,6 @@ from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
-from swarm.client.connection.script_restart import is_submitted
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
@@ -1012,12 +1011,9 @@ class Mesh:
         self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
-        may_ask = self._loop.has_thread  # the event loop of `swarm.aio` cannot wait here
-        if job.is_named and job.builder.describes_client() and may_ask and is_submitted(self, job):
-            while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
-                pass
-            self.in_session(lambda: self.engine.follow_job(job))
-        elif not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
+        may_exist = job.is_named and job.builder.describes_client()
+        add = self.engine.add_unless_submitted if may_exist else self.engine.add_job
+        if not self._loop.call_soon(lambda: add(job, with_output or self.shows_output)):
             raise ConnectionLost("this session is closed; open another with swarm.connect()")
 
 

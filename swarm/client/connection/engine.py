@@ -33,7 +33,7 @@ from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import put_upload, send_with_uploads
 from swarm.client.connection.wake_lock import WakeLock
-from swarm.client.errors import Refused
+from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.durability import Durability
@@ -127,6 +127,7 @@ class Engine:
         self.objects.compression = Compression()
         self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
+        self._sought: set[JobId] = set()  # their parts wait until the mesh has said whether it has them
         self._is_urgent = self._was_urgent = False
         self._bunching: list[int] = []
         self._work: Final = Doorbell()
@@ -224,6 +225,26 @@ class Engine:
             if self._was_urgent:  # during the present bunch, perhaps for a task of this job
                 self._is_urgent = True
             self._work.ring()
+
+    def add_unless_submitted(self, job: ClientJob, with_output: bool = False) -> None:
+        """Do `add_job`, but only follow a job whose tasks the mesh has already (trio thread)."""
+
+        def on_reply(answer: Any) -> None:
+            if isinstance(answer, Refused) and answer.code == CODE_NO_MESH:
+                self.add_unless_submitted(job, with_output)
+                return
+            self._sought.discard(job.job)
+            if isinstance(answer, dict) and answer["tasks"]["total"] == job.builder.run_count:
+                while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
+                    pass
+                self._unwatched.pop(job.job, None)
+                self.follow_job(job)
+            self._work.ring()
+
+        self._sought.add(job.job)
+        self.add_job(job, with_output)
+        if not job.is_finished():
+            self.session.call("job", {"job": job.job}, on_reply)
 
     def _name_home(self, job: ClientJob) -> None:
         """Name this host's nodes in a job that is awaited here. What a task submits inherits them instead."""
@@ -697,7 +718,7 @@ class Engine:
             is_held = self._is_urgent = False
         may_release = trio.current_time() >= self._release_at
         for job in list(self._jobs.values()):
-            if is_held and job.builder.pending_count() < PART_TASKS_MAX:
+            if job.job in self._sought or (is_held and job.builder.pending_count() < PART_TASKS_MAX):
                 continue
             while (part := self._take_part(job)) is not None:
                 self._old_nodes.check(job.builder.level)
