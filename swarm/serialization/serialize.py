@@ -230,7 +230,9 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
 
     name = function_name(function.function if isinstance(function, Labelled) else function)
     graph = GRAPH.get()
-    whole = with_received_variables(function) if graph is None else graph.with_variables(function)
+    whole = with_received_variables(function)
+    if graph is not None:
+        whole = graph.with_variables(whole)
     try:
         return _dump(whole, f"function {name!r}")
     except ReferenceInside:

@@ -326,3 +326,19 @@ def test_a_large_variable_counts_by_its_content(run, form):
     assert_as_local(run, source % 0.5, form, helper=helper)
     ran = run(source % 9.5, form, helper=helper)
     assert (ran.returncode, "helper.WEIGHTS" in ran.stderr) == (1, True), ran.stdout
+
+
+def test_a_tasks_own_graph_gets_the_variables_of_a_module_that_is_imported_late(run):
+    source = """
+        def rate():
+            import tuning
+            return tuning.RATE
+        def outer():
+            graph = networkx.DiGraph()
+            graph.add_node("inner", task=rate)
+            with swarm.connect() as own:
+                return own.run_graph(graph).result()
+        __import__("tuning").RATE = 5
+        print(chain(outer))
+    """
+    assert run(source, "submit", tuning="RATE = 1").stdout == "[5]\n"
