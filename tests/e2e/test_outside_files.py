@@ -337,7 +337,7 @@ def test_reuse_does_not_hide_new_settings_beside_an_added_folder(both):
     "work",
     [
         "import sklearn.svm",
-        "from matplotlib import pyplot; pyplot.savefig('a.png')",
+        "import io; from matplotlib import pyplot; pyplot.savefig(io.BytesIO())",
         "import joblib; return joblib.Parallel(2)([joblib.delayed(abs)(-1)] * 2)",
     ],
 )
@@ -379,7 +379,7 @@ def test_a_programs_graph_fails_if_a_task_misses_the_users_data(both, work):
     laptop, _ = both
     write({"../common/rates": "new", "dag.py": MISSES.replace("WORK", work)})
     output, errors = laptop.run("python", "dag.py", code=1)
-    assert (output, "GraphError" in errors) == ("", True), errors
+    assert (output, "looked in vain" in errors, "common/rates" in errors) == ("", True, True), errors
     write({"dag.py": "import os; os.environ['SWARM_ALLOW_MISSING'] = '1'" + MISSES.replace("WORK", work)})
     laptop.run("python", "dag.py")
 

@@ -21,6 +21,7 @@ import trio
 
 from swarm.core.effects import ExecutorTask
 from swarm.exec.ipc.environment import Description
+from swarm.exec.ipc.withdrawal import CLAIM
 from swarm.exec.isolation import usage
 from swarm.exec.isolation.limits import NONE, RESERVED, Limits
 from swarm.exec.isolation.usage import PROC, process_tree
@@ -227,7 +228,7 @@ def test_fills_the_disk_with_one_file(tmp_path: Path, monkeypatch: pytest.Monkey
         failure = await h.failure(h.program(["head", "-c", str(2 * DISK), "/dev/zero"], disk_bytes=DISK))
         assert failure.message.startswith(wanted), failure
         await h.value(h.call(add, 1, 2))
-        assert [place for place in h.scratch.rglob("*") if place.is_file()] == []
+        assert {place.name for place in h.scratch.rglob("*") if place.is_file()} <= {CLAIM}
 
     run_with_pool(tmp_path, test, limits=LIMITS)
 
@@ -485,6 +486,6 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
         assert process_tree(h.pool.server_pid()) == [h.pool.server_pid(), h.ready[1], h.ready[0]]
         await until(lambda: len(list(h.scratch.iterdir())) == 2)  # a thread removes that of the last round
         assert descriptors() <= before + 2
-        assert [place for place in h.scratch.rglob("*") if place.is_file()] == []
+        assert {place.name for place in h.scratch.rglob("*") if place.is_file()} <= {CLAIM}
 
     run_with_pool(tmp_path, test, executors=2, limits=LIMITS)
