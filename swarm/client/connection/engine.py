@@ -559,9 +559,7 @@ class Engine:
                 self._note_heard()
                 for frame in frames:
                     self.session.receive_frame_untrusted(frame)
-                for job in self._jobs.values():
-                    if job.needs_whole():
-                        self.session.want_whole(job.job)
+                self._want_whole_jobs()
                 if self._is_writer_idle:  # most news leave nothing to send: it is not woken to find that out
                     self._collect()
                 if not self._is_writer_idle or self.session.has_outgoing():
@@ -569,6 +567,12 @@ class Engine:
                 self.notify()
         except SwarmError:
             scope.cancel()
+
+    def _want_whole_jobs(self) -> None:
+        """Apart from `_read`, whose variable would keep the last job and its graph in memory."""
+        for job in self._jobs.values():
+            if job.needs_whole():
+                self.session.want_whole(job.job)
 
     async def _write(self, link: WebSocket, scope: trio.CancelScope) -> None:
         try:
