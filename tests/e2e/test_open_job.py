@@ -131,7 +131,8 @@ def test_reported_items_are_counted_in_place_of_tasks(mesh, capfd):
     assert (shown_total(row["tasks"]), row.get("left_s")) == ("?", None)
     row = row_after(100, 400)
     assert (shown_total(row["tasks"]), row["tasks"]["failed"]) == (400, 0)
-    assert row.get("left_s") == pytest.approx(3 * row["wall_s"], abs=0.06)
+    (row,) = wait_for(lambda: [one for one in mesh.jobs() if one["job"] == job.id and one.get("left_s")])
+    assert row["left_s"] == pytest.approx(3 * row["wall_s"], abs=1.1)  # it is rounded up to seconds
     job.report_items(400, 400)
     job.close(cancel=True)
     wait_for(lambda: states(mesh, "items") == ["done"])
