@@ -81,9 +81,10 @@ def test_closing_a_mesh_ends_its_open_jobs(mesh):
 def test_the_first_failure_of_a_fail_fast_job_cancels_the_other_tasks(mesh):
     with mesh.open_job("fail fast", fail_fast=True) as job:
         sleeping = job.submit(swarm.task(time.sleep, 600))
-        job.submit(swarm.task(operator.truediv, 1, 0))
+        failing = job.submit(swarm.task(operator.truediv, 1, 0))
         assert isinstance(sleeping.exception(60), swarm.TaskCancelled)
         assert "division by zero" in job.reason
+        assert isinstance(failing.exception(60), swarm.TaskFailed)
 
 
 def test_a_detached_job_outlives_its_client(mesh, tmp_path):
