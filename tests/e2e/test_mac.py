@@ -58,6 +58,7 @@ def test_the_machine_stays_awake_only_while_tasks_are_left(mesh, tmp_path, monke
     (tmp_path / "caffeinate").write_text(f"#!/bin/sh\necho $$ $* >{said}\nexec sleep 200")
     (tmp_path / "caffeinate").chmod(0o755)
     monkeypatch.setattr(wake_lock, "LINGER_S", 0.0)
+    monkeypatch.setattr(wake_lock, "IS_MAC", True)
     wait_for(lambda: mesh.engine._wake_lock._needed_at is None)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     waiting = swarm.program(["sh", "-c", f"until [ -e {done} ]; do sleep 0.1; done"])

@@ -320,3 +320,15 @@ def test_a_changed_module_reruns_only_the_tasks_that_import_it(house):
     first = house.sh("swarm submit graph.py -- 2")[0].split()
     second = house.sh("swarm submit --reuse graph.py -- 3")[0].split()
     assert (first[0], second[0], second[1]) == ("2", "3", first[1])
+
+
+def test_a_script_stays_on_a_board_that_lacks_the_programs_of_a_mac(house):
+    source = """
+        import sys, time, swarm
+        with swarm.connect() as mesh:
+            print(sys.platform, mesh.submit(time.sleep, 3).result())
+    """
+    house.write("waits.py", source)
+    output, errors = house.sh("swarm submit --tag os=linux waits.py")
+    assert output == "linux None\n"
+    assert "caffeinate" not in errors

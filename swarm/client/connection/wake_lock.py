@@ -9,15 +9,17 @@ import contextlib
 import os
 import shutil
 import subprocess
+import sys
 from typing import Final, final
 
 LINGER_S: Final = 30.0
 """A Mac that has long had no input would fall asleep in the gap between two tasks."""
+IS_MAC: Final = sys.platform == "darwin"
 
 
 @final
 class WakeLock:
-    """Runs `caffeinate` on systems that have it. It ends with this process, however that ends."""
+    """Runs `caffeinate` on a Mac. It ends with this process, however that ends."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
@@ -40,7 +42,8 @@ class WakeLock:
         self._process = self._needed_at = None
 
     def _acquire(self) -> None:
-        if program := shutil.which("caffeinate"):
+        # A search on a board would count as the need of the script that runs there, and send it home.
+        if IS_MAC and (program := shutil.which("caffeinate")):
             with contextlib.suppress(OSError):  # the job runs without it
                 self._process = subprocess.Popen(
                     [program, "-i", "-w", str(os.getpid())],
