@@ -159,12 +159,18 @@ class Workspace:
         """Whether tasks see only the files that are named, as in a home folder."""
         return bool(self._why_partial)
 
-    def narrow_if_huge(self) -> None:
-        """Make it partial if the folder has too many entries, which is else an error; call this first."""
+    def fit_to_folder(self) -> None:
+        """Adapt it to the place in which the user has started; call this first.
+
+        A folder with too many entries, which is else an error, makes it partial. A subfolder of a project,
+        such as ``notebooks``, brings the rest of the project along.
+        """
         if not self.is_partial and is_too_large(self.root, self.ignore):
             self._why_partial = f"has more than {ENTRIES_MAX:,} files and folders"
             self._relocates = False
             self._folders = AddedFolders(self.root, True, self._events and self._events.watch)
+        if not self.is_partial and not is_in_tree(self.root):
+            self._folders.add_project_around()
 
     def add(self, path: Path | str, name: str | None = None) -> None:
         """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`.
@@ -261,6 +267,11 @@ class Workspace:
         """Return the folders and files that were included from outside the project."""
         layout = self.header.layout
         return [self.top / name for name in layout.places if not is_within(name, layout.project)]
+
+    @property
+    def project(self) -> Path:
+        """The folder whose modules are source: `root`, or the project around it."""
+        return self._folders.project or self.root
 
     @property
     def top(self) -> Path:
@@ -836,9 +847,7 @@ class Workspace:
 
     def _of_folders(self, names: Iterable[str], with_arguments: bool) -> list[str]:
         """Return those of some names that lie in what was included."""
-        places = [
-            one for one, is_argument in self._folders.places.items() if with_arguments or not is_argument
-        ]
+        places = self._folders.named(with_arguments)
         tops = [*map(self._folders.name_of, places), *(self._asked if with_arguments else ())]
         starts = tuple(["" if one == "." else "../" if is_above(one) else f"{one}/" for one in tops])
         return [name for name in names if f"{name}/".startswith(starts)] if starts else []
@@ -912,7 +921,7 @@ class Workspace:
 
     def _is_project(self) -> bool:
         marks = [self.root / "pyproject.toml", self.root / ".swarmignore", self.ignore.top / ".git"]
-        return any(map(os.path.lexists, marks))
+        return any(map(os.path.lexists, marks)) or self._folders.project is not None
 
 
 def _files_at(path: Path, name: str | None) -> tuple[dict[str, Path], str, dict[str, str]]:

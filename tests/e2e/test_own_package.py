@@ -61,16 +61,16 @@ class Shop:
     def edit(self, files):
         self.project.write({f"{self.folder}/shop/{name}": text for name, text in files.items()})
 
-    def run(self, *words, code=0, stdin=""):
+    def run(self, *words, code=0, stdin="", start="."):
         venv = self.project.folder / ".venv"
-        place = {"cwd": self.project.folder, "env": os.environ | {"VIRTUAL_ENV": str(venv)}}
+        place = {"cwd": self.project.folder / start, "env": os.environ | {"VIRTUAL_ENV": str(venv)}}
         command = [venv / "bin/python", *words]
         done = subprocess.run(command, **place, input=stdin, capture_output=True, text=True, check=False)
         assert done.returncode == code, done.stderr
         return done
 
-    def answer(self, *words):
-        return self.run(*words).stdout.split()[2:]
+    def answer(self, *words, start="."):
+        return self.run(*words, start=start).stdout.split()[2:]
 
 
 @pytest.mark.parametrize(
@@ -130,6 +130,58 @@ def test_a_function_of_a_script_in_a_subfolder_finds_the_files_beside_it(project
     shop = Shop(project, "src")
     project.write({"scripts/run.py": main, "scripts/name": "inner", "name": "outer"})
     assert shop.answer(*SUBMIT, "scripts/run.py")[2] == "inner"
+
+
+EXPLORE = """
+import pathlib, uuid, networkx, swarm
+from shop import places
+def load():
+    return int(pathlib.Path("../data/raw.txt").read_text()) * places.factor(), uuid.uuid4().hex
+def draw(loaded):
+    pathlib.Path("../reports/figure.txt").write_text(str(loaded[0]))
+    pathlib.Path("notes.txt").write_text(places.TITLE)
+def check(loaded, _):
+    return (places.ROOT / "reports/figure.txt").read_text(), loaded[1]
+graph = networkx.DiGraph([("load", "draw")])
+graph.add_edge("load", "check", argument="loaded")
+graph.add_edge("draw", "check", argument="_")
+for task in (load, draw, check):
+    graph.add_node(task.__name__, task=task)
+with swarm.connect() as mesh:
+    run = mesh.run_graph(graph, reuse=True)
+    print("job", run.id, *run.result("check"))
+    mesh.submit(pathlib.Path("../reports/call.txt").write_text, "call").result()
+"""
+PLACES = """
+from pathlib import Path
+ROOT = next(folder for folder in Path(__file__).resolve().parents if (folder / "pyproject.toml").exists())
+TITLE = "old"
+def factor():
+    return int((ROOT / "factor.txt").read_text())
+"""
+
+
+@pytest.mark.parametrize(
+    ("folder", "way"), [("src", ()), (".", SUBMIT), pytest.param("src", SUBMIT, marks=pytest.mark.gate)]
+)
+def test_work_that_starts_in_a_subfolder_has_the_whole_project(project, folder, way):
+    shop = Shop(project, folder)
+    shop.edit({"places.py": PLACES})
+    project.write(
+        {"notebooks/explore.py": EXPLORE, "data/raw.txt": "7", "factor.txt": "2", "reports/old": ""}
+    )
+
+    def run():
+        return shop.answer(*way, "explore.py", start="notebooks")
+
+    figure, token = run()
+    saved = ("reports/figure.txt", "notebooks/notes.txt", "reports/call.txt")
+    assert [figure, *[(project.folder / name).read_text() for name in saved]] == ["14", "14", "old", "call"]
+    assert run() == ["14", token]
+    project.write({"data/raw.txt": "8"})
+    assert run()[0] == "16"
+    shop.edit({"places.py": PLACES.replace("return int(", "return 1 + int(")})
+    assert run()[0] == "24"
 
 
 SESSION = """

@@ -132,7 +132,7 @@ def embed(weights):
 """
     + graph_of("model", "embed"),
 }
-EXPLORE = "from rides.dataset import clean\ntotal = sum\n" + graph_of("clean", "total")
+EXPLORE = "from rides.dataset import clean\nfrom rides.plots import plot\n" + graph_of("clean", "plot")
 LAYOUTS = {
     "cookiecutter": Layout(COOKIECUTTER, "-m rides.pipeline", "rides", "."),
     "cookiecutter-notebooks": Layout(
@@ -141,6 +141,11 @@ LAYOUTS = {
     "kedro": Layout(KEDRO, "-m flights", "flights", "src"),
     "uv-package": Layout(UV_PACKAGE, "main.py", "shop", "src"),
     "uv-application": Layout(UV_APPLICATION, "main.py"),
+    "uv-notebooks": Layout(
+        UV_APPLICATION | {"notebooks/main.py": UV_APPLICATION["main.py"].replace("docs/", "../docs/")},
+        "main.py",
+        start="notebooks",
+    ),
 }
 
 

@@ -12,10 +12,11 @@ pytestmark = needs_household()
 
 EXPECTED = {
     "cookiecutter": "(14, (150, 200))\n",
-    "cookiecutter-notebooks": "14\n",
+    "cookiecutter-notebooks": "(14, (150, 200))\n",
     "kedro": "9\n",
     "uv-package": "12 sold by shop 0.1\n",
     "uv-application": "105\n",
+    "uv-notebooks": "105\n",
 }
 
 
@@ -67,17 +68,13 @@ def assert_nothing_private_on_boards(house):
 @pytest.mark.parametrize("way", ["python", "swarm submit --no-stdin"])
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_a_project_runs_with_no_options(lived_in, name, way):
-    if LAYOUTS[name].start != "." and way != "python":
-        pytest.skip(
-            "a package outside the workspace is sent as an archive, so it finds no file of the project"
-        )
     start = set_up(lived_in, name)
     assert lived_in.sh(f"{start}{way} {LAYOUTS[name].words}")[0] == EXPECTED[name]
     assert_nothing_private_on_boards(lived_in)
 
 
 @pytest.mark.parametrize("way", ["python", "swarm submit --no-stdin"])
-@pytest.mark.parametrize("name", ["kedro", "uv-package", "uv-application"])
+@pytest.mark.parametrize("name", ["kedro", "uv-package", "uv-application", "uv-notebooks"])
 def test_one_line_lets_a_board_do_all_the_work(lived_in, name, way):
     start = set_up(lived_in, name)
     with (lived_in.work / "pyproject.toml").open("a") as file:

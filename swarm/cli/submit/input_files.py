@@ -113,7 +113,7 @@ def workspace_for(
     from swarm.workspace.project import Workspace
 
     workspace = Workspace(detached=args.is_detached, in_place=in_place)
-    workspace.narrow_if_huge()
+    workspace.fit_to_folder()
     workspace.leave_out([Path(args.checkpoint).as_posix()] if args.checkpoint else [])
     here, copied, needs_tracing = Path.cwd(), list[Path](), False
     mentions = functools.cache(lambda: mentions_of(words, args.env))

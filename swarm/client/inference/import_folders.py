@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -42,7 +43,7 @@ def with_own_modules(
     if not folders:
         return found
     variables = {
-        IMPORT_FOLDERS_VARIABLE: json.dumps([folder.relative_to(root).as_posix() for folder in folders]),
+        IMPORT_FOLDERS_VARIABLE: json.dumps([_name_of(folder, root) for folder in folders]),
         _SOURCES_VARIABLE: digest_of(b"".join([data.key for data in modules.values()])).hex(),
     }
     return with_variables(found, variables, holder)
@@ -59,15 +60,20 @@ def _import_folders(environment: bytes, modules: Mapping[Path, Data], root: Path
             return []
         copied = _checksums(archives_of(environment)[0].data)
 
+    project = root if workspace is None else workspace.project
     is_whole: dict[Path, bool] = {}
     for place, archive in modules.items():
-        if (folder := place.parent.resolve()).is_relative_to(root):
+        if (folder := place.parent.resolve()).is_relative_to(project):
             checksums = _checksums(archive.data).items()
-            files = {(folder / name).relative_to(root).as_posix(): checksum for name, checksum in checksums}
+            files = {_name_of(folder / name, root): checksum for name, checksum in checksums}
             is_there = files.items() <= copied.items() if workspace is None else workspace.complete(files)
             is_whole[folder] = is_whole.get(folder, True) and is_there
     order = dict.fromkeys([*[Path(one).resolve() for one in active().path], *is_whole]) if is_whole else {}
     return [folder for folder in order if is_whole.get(folder)]
+
+
+def _name_of(path: Path, root: Path) -> str:
+    return Path(os.path.relpath(path, root)).as_posix()
 
 
 def _checksums(archive: bytes) -> dict[str, int]:

@@ -269,7 +269,7 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
 def program_workspace(root: Path | None = None, is_live: bool = True) -> Workspace:
     """Return a new workspace for the tasks of this program, by default of the current folder."""
     workspace = Workspace(root, in_place=is_live, live=is_live, flag="workspace=[{!r}]")
-    workspace.narrow_if_huge()
+    workspace.fit_to_folder()
     return workspace
 
 
@@ -375,9 +375,9 @@ def in_own_folder(environment: bytes, entered: Path, holder: object) -> bytes:
     return _held(on_top_of(lower.packed(), own.packed()), holder)
 
 
-def origin_of(workspace: Workspace) -> str:
-    """Return a workspace's folder as the ``origins`` of a job have it."""
-    return os.fsencode(workspace.root).decode(errors="replace")
+def origins_of(workspace: Workspace) -> list[str]:
+    """Return a workspace's folders as the ``origins`` of a job have them."""
+    return [os.fsencode(path).decode(errors="replace") for path in (workspace.root, *workspace.included())]
 
 
 def on_top_of(lower: bytes, upper: bytes) -> bytes:

@@ -64,7 +64,7 @@ def add_graph_with_files(
         live = _use_own_folder(job, own, live)
     elif live is not None:
         folder = live
-        job.meta["origins"] = [environments.origin_of(live)]
+        job.meta["origins"] = environments.origins_of(live)
     else:
         return add_graph(job, plan, keep, defaults)
     job.files = GraphFiles(mesh, job, folder)

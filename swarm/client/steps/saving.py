@@ -24,6 +24,7 @@ from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.home.directory import Home, default_home
+from swarm.trees.layout import from_result_name
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
 from swarm.trees.staging import Staged
@@ -141,15 +142,21 @@ class FileSaver:
     def _commit(self, workspace: Workspace, steps: list[Result], names: set[str]) -> None:
         """Save some names among the user's own files."""
         root = workspace.root
-        writer = ResultWriter(root, _say, Home(default_home()).saved, before_change=workspace.preserve)
+        top = workspace.top
+        layout = workspace.header.layout
+
+        def from_top(name: str) -> str:
+            return layout.tree_name(from_result_name(name)) if layout.top else name
+
+        writer = ResultWriter(top, _say, Home(default_home()).saved, before_change=workspace.preserve)
         for archive in self._results.archives(steps, root, names, self._submitted_at) if names else ():
-            with Staged(root) as staged:
-                stage_result(archive, "", staged)
-                new = [entry.name for entry in staged.entries() if not os.path.lexists(root / entry.name)]
+            with Staged(top) as staged:
+                stage_result(archive, "", staged, rename=from_top)
+                new = [entry.name for entry in staged.entries() if not os.path.lexists(top / entry.name)]
                 keep = KeptOriginals(root, _say).keeper(archive, staged.doubts)
                 writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
                 workspace.note_returned(new)
-        self._faults += writer.take_faults(workspace.returned)
+        self._faults += writer.take_faults(set(map(layout.tree_name, workspace.returned)))
 
     def _late_error(self, listing: Listing, steps: list[Result]) -> SwarmError | None:
         if stored := self._results.unrelocated(steps):

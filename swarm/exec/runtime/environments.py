@@ -289,7 +289,9 @@ class ExecutorEnvironment:
 
         is_importable = self.tree is None or self.tree.header.is_importable
         first = [root] if is_importable else []
-        folders = list(dict.fromkeys([*first, *[root / name for name in json.loads(names)]]))
+        folders = list(
+            dict.fromkeys([*first, *[Path(os.path.normpath(root / name)) for name in json.loads(names)]])
+        )
         _put_first("PYTHONPATH", folders)
         if self.tree is None or is_importable or not self.tree.header.why_partial:  # as in `_use_tree`
             _put_behind_library(folders)

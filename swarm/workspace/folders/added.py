@@ -14,7 +14,7 @@ from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.trees.privacy import is_home
 from swarm.trees.walk import absolute
-from swarm.workspace.capture import Capture, Rules, entry_of
+from swarm.workspace.capture import Capture, Rules, entry_of, is_too_large
 from swarm.workspace.folders.advice import is_users
 from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.manifest import UNASKED, Entry
@@ -54,6 +54,7 @@ class AddedFolders:
 
     Attributes:
         places: the added files and folders without links, and whether each is merely an argument.
+        project: the one of `places` that is there since `root` is a subfolder of it.
         outputs: folders into which tasks write. Their files have names, but their content stays here.
         unasked: those of `places` whose content stays here likewise.
         skipped: a line for each argument that is too large.
@@ -61,6 +62,7 @@ class AddedFolders:
 
     def __init__(self, root: Path, is_partial: bool, watch: Callable[[str, str], object] | None) -> None:
         self.places: Final[dict[Path, bool]] = {}
+        self.project: Path | None = None
         self.outputs: Final[set[Path]] = set()
         self.unasked: Final[set[Path]] = set()
         self.skipped: Final[list[str]] = []
@@ -73,6 +75,21 @@ class AddedFolders:
         """Add an absolute path."""
         real = self._typed[path] = path.resolve()
         self.places[real] = is_argument and self.places.get(real, True)
+
+    def add_project_around(self) -> None:
+        """Add the nearest folder above with a ``pyproject.toml``, unless `root` is no part of its sources."""
+        folder = _project_of(self._root)
+        if folder is None or folder == self._root:
+            return
+        rules = IgnoreRules.of_project(folder)
+        if not rules.covers(f"{_name_of(self._root, folder)}/any") and not is_too_large(folder, rules):
+            self.project = folder
+            self.places[folder] = False
+
+    def named(self, with_arguments: bool) -> list[Path]:
+        """Return those of `places` that the user has named."""
+        typed = set(self._typed.values()) & self.places.keys()
+        return [place for place in sorted(typed) if with_arguments or not self.places[place]]
 
     def name_of(self, path: Path) -> str:
         """Return the name of an absolute path."""
@@ -133,8 +150,8 @@ class AddedFolders:
         return None if rest and self._neighbours() != self._beside else found
 
     def _describe(self, path: Path, entries: dict[str, Entry], rules: Rules) -> None:
-        is_repository = os.path.lexists(path / ".git")
-        ignore = IgnoreRules.of_project(path) if is_repository else IgnoreRules(path)
+        is_project = path == self.project or os.path.lexists(path / ".git")
+        ignore = IgnoreRules.of_project(path) if is_project else IgnoreRules(path)
         asked = {_name_of(one, path) for one in (*self.places, *self._typed) if path in one.parents}
         own = Rules(ignore, False, asked, {_name_of(self._root, path)}, (), rules.is_on_node, asked)
         part = _Part(path, self._root, own, self._watch, path not in self.places or path in self.unasked)
@@ -254,6 +271,18 @@ class _Part(Mapping[str, Entry]):
         return (
             _name_of(self.path / name, self._root) if self._is_around or not name else f"{self._name}/{name}"
         )
+
+
+def _project_of(start: Path) -> Path | None:
+    """Return the nearest folder with a ``pyproject.toml`` within the same repository, below the home."""
+    for folder in (start, *start.parents[:-1]):
+        if is_home(folder):
+            break
+        if os.path.isfile(folder / "pyproject.toml"):
+            return folder
+        if os.path.lexists(folder / ".git") or folder.name.startswith("."):
+            break
+    return None
 
 
 def _name_of(path: Path, root: Path) -> str:

@@ -56,6 +56,7 @@ class StoredFiles:
         submission, root = self._submission, Path(self._submission.folder) if self._submission else Path.cwd()
         if self._manifest is not None and self._is_root(root):
             self._workspace = workspace = Workspace(root)
+            workspace.fit_to_folder()
             for path in [*submission.included, *submission.shared] if submission else ():
                 with contextlib.suppress(ConfigError):  # it is gone, and a task that needs it says so
                     if Path(path).is_absolute() or path.startswith(("..", "~")):

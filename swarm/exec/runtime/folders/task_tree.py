@@ -373,7 +373,8 @@ class TaskTree(TaskFolder):
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place and self._may_hold_files else None
-        gathered = self.watcher.changes.gather(target, goes_on, open_files, relocated.paths.outward)
+        outward = relocated.paths.outward
+        gathered = self.watcher.changes.gather(target, goes_on, open_files, outward, self.passes_files)
         self._is_restored = not goes_on
         self.unrelocated = gathered.unrelocated
         self.notes = gathered.notes

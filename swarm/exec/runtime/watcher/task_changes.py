@@ -80,7 +80,12 @@ class TaskChanges:
         return filled
 
     def gather(
-        self, target: Path, goes_on: bool, open_files: OpenFiles | None, outward: Relocation | None
+        self,
+        target: Path,
+        goes_on: bool,
+        open_files: OpenFiles | None,
+        outward: Relocation | None,
+        is_step: bool,
     ) -> Gathered:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`."""
         tree, is_in_place = self._tree, self._files.header.is_in_place
@@ -91,8 +96,8 @@ class TaskChanges:
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._take_untraced_appends(), **self._files.gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
-        # The client commits what calls write from the top of the tree.
-        layout = Layout() if self._files.header.is_live else self._files.header.layout
+        # The client commits what calls write from the top of the tree; a step's layer has the client's names.
+        layout = Layout() if self._files.header.is_live and not is_step else self._files.header.layout
         writes = Writes(tree, target, appends if is_in_place else None, layout)
         try:
             writes.gather(changes, [outward] if outward else [])
