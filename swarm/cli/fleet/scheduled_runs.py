@@ -11,7 +11,7 @@ import os
 import re
 import signal
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import click
 
@@ -25,8 +25,6 @@ from swarm.wire.levels import LEVEL_0_10
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
-_IMPORTS_SWARM: Final = re.compile(rb"(?m)^[ \t]*(from swarm\b|import (?:[\w. ]+,\s*)*swarm\b)")
-
 
 def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]) -> list[str]:
     """Return what follows `swarm submit` for a command; nothing if it is to run directly.
@@ -36,11 +34,13 @@ def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]
     Raises:
         ConfigError: the mesh has a node that could not submit it.
     """
+    from swarm.client.specs.source.source_needs import imports_swarm  # other commands need no parser
+
     words = [word for word in argv[1:2] if word != "-u"] + list(argv[2:])
     count = 2 if words[:1] == ["-m"] else 1
     is_script = len(words) >= count and (count == 2 or words[0].endswith(".py"))
     is_python = re.fullmatch(r"python[\d.]*", argv[0])
-    if not (is_python and is_script and any(map(_IMPORTS_SWARM.search, sources))) or opened.signing_key:
+    if not (is_python and is_script and any(map(imports_swarm, sources))) or opened.signing_key:
         return []
     if opened.engine.session.mesh_level < LEVEL_0_10:
         raise ConfigError(

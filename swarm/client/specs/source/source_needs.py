@@ -12,6 +12,15 @@ from swarm.thread_warnings import suppress_warnings
 
 def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") -> set[str]:
     """Return the needs of a module's source; none if this Python cannot parse it."""
+    return set(filter(is_foreign, _imports_of(source, package, prefix)))
+
+
+def imports_swarm(source: str | bytes) -> bool:
+    """Return whether a module's source does so anywhere."""
+    return "swarm" in {name.lstrip(LAZY + OPTIONAL).partition(".")[0] for name in _imports_of(source, "", "")}
+
+
+def _imports_of(source: str | bytes, package: str, prefix: str) -> set[str]:
     try:
         with suppress_warnings():
             tree = parsed_for_imports(source)
@@ -35,7 +44,7 @@ def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") ->
         elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.If, ast.With)):
             inner = strength or LAZY
         waiting += [(child, inner) for child in children]
-    return set(filter(is_foreign, found | dynamic_among(words)))
+    return found.union(dynamic_among(words))
 
 
 def _names_in(node: ast.AST, package: str) -> list[str]:
