@@ -127,11 +127,8 @@ def test_a_stored_home_opens_and_finishes(stored):
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
 
 
-@pytest.mark.parametrize("stored", parameters_of(RELEASES[8:]), indirect=True)
-def test_half_finished_work_ends_and_saves_its_files(stored):
-    _, node = stored
+def check_half_finished_work_ends_and_saves_its_files(node):
     home, drawn = node.home.root, read(node.host.folder / "facts.json")["halves"]
-    recorder.join(home, "--tag gate=open")
 
     def saved(name):
         wait_for(lambda: job_named(node, name)["state"] != "running", 120, f"the end of {name}")
@@ -186,6 +183,8 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_failed_jobs_reuse_their_finished_work(node)
     if release in RELEASES[7:]:
         check_submitted_graphs_keep_their_finished_tasks(release, node)
+    if release in RELEASES[8:]:
+        check_half_finished_work_ends_and_saves_its_files(node)
     check_quorums(node)  # last, since it adds a node
 
 
