@@ -1,70 +1,90 @@
-"""The error of the time left that the terminal shows, over the example graphs in the simulator.
+"""The error of the time left that users see, over the example graphs on real nodes.
 
     python -m tests.bench.time_left [GRAPH.json ...]
 
-Each graph runs without hints on four nodes of four cores. Its durations and sizes are scaled alike, to a
-minute of work for each core. The estimate is read at a quarter, half and three quarters of the run.
-A "-" stands for none, and a ">" marks one that is shown as "at least".
+Each graph runs as sleeping tasks without hints, on three local nodes of four cores. It is scaled to at least
+`RUN_S` and to `SIZE_BYTES` of results. The estimate is read at a quarter, half and three quarters of the run.
+A "-" stands for none, and a ">" marks one that is shown as "at least". The last column has the estimate that
+comes closest to three times the real time left plus 10 s, as a share of that limit.
 """
 
-import operator
+import gzip
+import json
+import math
 import statistics
 import sys
+import time
 from pathlib import Path
+from typing import NamedTuple
 
-from sims.client import SimulatedClient
-from sims.cluster import simple_cluster
-from sims.workload.convert import job_part_of_graph
-from sims.workload.graph_file import read_graph
-from swarm.scheduler.leader.time_left import outlook_of
+import swarm
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "graphs"
-NODES = 4
+NODES = 3
 CORES = 4
-WORK_S = 60.0
-STEP_S = 0.5
+RUN_S = 20.0
+SIZE_BYTES = 10_000_000
+STEP_S = 0.25
 SHARES = (0.25, 0.5, 0.75)
 
 
-def errors_of(graph):
-    """Return (relative error, is a lower bound) at each of `SHARES`, with None for no estimate."""
-    scale = WORK_S * NODES * CORES / sum(map(operator.mul, graph.durations_s, graph.cpus))
-    graph.durations_s[:] = [seconds * scale for seconds in graph.durations_s]
-    graph.sizes_bytes[:] = [round(size * scale) for size in graph.sizes_bytes]
-    cluster = simple_cluster(NODES, graph.name, cores=CORES)
-    for index in range(NODES):
-        cluster.start(index)
-    assert cluster.wait_converged(20.0) >= 0
-    leader = cluster.hosts[cluster.leaders()[0]]
-    client = SimulatedClient(cluster, "job", job_part_of_graph(graph), cluster.leaders()[0])
-    began = cluster.engine.now
-    samples = []
-    while not client.wait_final(STEP_S):
-        scheduler = leader.node.scheduler
-        now = leader.now(cluster.engine.now)
-        outlook = outlook_of(scheduler.jobs[client.job], scheduler.dispatcher.workers, now)
-        samples.append((cluster.engine.now - began, outlook.left_s, outlook.is_lower_bound))
-    assert client.state == "done", client.reason
-    makespan_s = cluster.engine.now - began
-    errors = []
-    for share in SHARES:
-        at_s, left_s, is_lower_bound = samples[int(share * len(samples))]
-        errors.append(None if left_s < 0 else (left_s / (makespan_s - at_s) - 1, is_lower_bound))
-    return errors
+class Sample(NamedTuple):
+    real_s: float
+    shown_s: float | None
+    is_lower_bound: bool
+
+    @property
+    def error(self):
+        return math.inf if self.shown_s is None else self.shown_s / self.real_s - 1
+
+    def text(self):
+        return "-" if self.shown_s is None else f"{'>' if self.is_lower_bound else ''}{self.error:+.0%}"
+
+
+def scaled(path):
+    graph = json.loads(gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes())
+    tasks = graph["tasks"]
+    ends = []
+    for task in tasks:
+        ends.append(task["duration_s"] + max([ends[producer] for producer, _ in task["inputs"]], default=0))
+    work_s = sum(task["duration_s"] * task["cpus"] for task in tasks)
+    bound_s = max(*ends, work_s / (NODES * CORES))
+    size = sum(output["size_bytes"] for task in tasks for output in task["outputs"]) or 1
+    for task in tasks:
+        task["duration_s"] *= RUN_S / bound_s
+        task.pop("expected_duration_s", None)
+        task["outputs"] = [{"size_bytes": out["size_bytes"] * SIZE_BYTES // size} for out in task["outputs"]]
+    return graph
+
+
+def samples_of(mesh, graph):
+    run = mesh.run_graph(graph, name=graph["name"])
+    seen = []
+    while run.state in ("waiting", "running"):
+        time.sleep(STEP_S)
+        for row in mesh.jobs():
+            if row["job"] == run.id and row["state"] == "running":
+                seen.append((time.monotonic(), row.get("left_s"), row.get("is_lower_bound", False)))
+    ended = time.monotonic()
+    run.results()
+    return [Sample(ended - at, shown_s, is_lower_bound) for at, shown_s, is_lower_bound in seen]
 
 
 def main():
     paths = list(map(Path, sys.argv[1:])) or sorted(EXAMPLES.glob("*.json*"))
     columns = [[] for _ in SHARES]
-    for path in paths:
-        errors = errors_of(read_graph(path))
-        cells = ["-" if error is None else f"{'>' if error[1] else ''}{error[0]:+.0%}" for error in errors]
-        print(f"{path.name:34}", *[f"{cell:>7}" for cell in cells], flush=True)
-        for column, error in zip(columns, errors, strict=True):
-            if error is not None:
-                column.append(abs(error[0]))
-    print(f"{'median error':34}", *[f"{statistics.median(column):7.0%}" for column in columns])
-    print(f"{'graphs with an estimate':34}", *[f"{len(column):7}" for column in columns])
+    with swarm.local(NODES, cores=CORES, workspace=False) as mesh:
+        for path in paths:
+            samples = samples_of(mesh, scaled(path))
+            chosen = [samples[int(share * len(samples))] for share in SHARES]
+            worst = max((sample.shown_s or 0) / (3 * sample.real_s + 10) for sample in samples)
+            cells = [f"{sample.text():>7}" for sample in chosen]
+            print(f"{path.name:34}", *cells, f"{worst:7.2f}", flush=True)
+            for column, sample in zip(columns, chosen, strict=True):
+                column.append(abs(sample.error))
+    print(
+        f"{'median error; none counts as worst':34}", *[f"{statistics.median(row):7.0%}" for row in columns]
+    )
 
 
 if __name__ == "__main__":
