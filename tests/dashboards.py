@@ -33,15 +33,25 @@ PATIENCE_MS = 60_000
 
 
 @contextlib.contextmanager
-def chromium():
-    """Give a headless browser that reaches only this host; skip the test if there is none."""
+def chromium(host=None):
+    """Give a headless browser; skip the test if there is none.
+
+    It reaches only this machine, or runs on a host of a `Lab` and reaches only that network.
+    """
     playwright = pytest.importorskip("playwright.sync_api", reason="the browser tests need playwright")
     path = next(filter(None, map(shutil.which, BROWSERS)), None)
     if path is None:
         pytest.skip("the browser tests need Chromium on PATH")
     playwright.expect.set_options(timeout=PATIENCE_MS)
+    words = list(QUIET)
+    if host is not None:
+        launcher = host.folder / "browser"
+        launcher.write_text(f'#!/bin/sh\nexec ip netns exec {host.namespace} {path} "$@"\n')
+        launcher.chmod(0o755)
+        path = launcher
+        words[-1] += ", EXCLUDE 10.93.0.*"
     with playwright.sync_playwright() as driver:
-        browser = driver.chromium.launch(executable_path=path, args=QUIET)
+        browser = driver.chromium.launch(executable_path=path, args=words)
         try:
             yield browser
         finally:

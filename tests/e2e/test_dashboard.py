@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 import re
 import signal
 import ssl
@@ -111,8 +112,8 @@ def expect_one_truth(page, site, state, done, failed, reused=0):
     assert f"  {state}  " in head
     assert re.match(rf"{done} of \d+ tasks done{reuse}, {failed} failed", counts), counts
     (row,) = [row for row in finished_json(command(site, "jobs", "--json")) if row["job"] == job]
-    work = row["work"]
-    assert (row["state"], work["tasks"]["done"], work["tasks"]["failed"], work["reused"]) == (
+    work = row.get("work", row)
+    assert (row["state"], work["tasks"]["done"], work["tasks"]["failed"], work.get("reused", 0)) == (
         state,
         done,
         failed,
@@ -269,6 +270,26 @@ def test_a_script_fails_is_fixed_and_reuses_its_tasks(browser, site, tmp_path):
         follow(page, "Tasks")
         press(page, "reused")
         expect(page.locator("tbody .badge")).to_have_text(["reused"] * 3)
+
+
+def test_a_fan_out_is_one_box_that_opens(browser, site, tmp_path):
+    steps = [
+        {"id": "fit", "for_each": list(range(100)), "command": "[ {} != 7 ]", "retries": 0},
+        {"id": "report", "allow_failure": ["fit"], "command": "true"},
+    ]
+    (tmp_path / "fits.json").write_text(json.dumps({"tasks": steps}))
+    words = ["-m", "swarm", "submit", "--home", str(site.leader.home.root), "fits.json"]
+    submit = site.host.spawn("sh", "-c", 'cd "$0" && exec "$@"', str(tmp_path), site.host.python, *words)
+    assert finished(submit)[0] == 1
+    with opened(browser, f"{site.url}#/jobs") as page:
+        page.get_by_role("link", name="fits").click()
+        expect_one_truth(page, site, "failed", done=100, failed=1)
+        follow(page, "Graph")
+        expect(page.locator(".plot .box")).to_have_count(2)
+        expect(page.locator(".plot .is-failed.box")).to_have_count(1)
+        page.locator('[data-stage="fit"]').click()
+        press(page, "failed")
+        expect(page.locator("tbody tr")).to_have_text([re.compile(r"^fit\[7\]")])
 
 
 def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp_path):
@@ -519,6 +540,25 @@ def test_any_mesh_fits_a_phone_and_works_by_keyboard(browser, count):
         if count == 1:
             page.get_by_role("link", name="desktop-1").press("Enter")
             expect(page.locator(".times").first).to_contain_text("10 min")
+
+
+def test_thirteen_real_nodes_are_a_table_that_agrees_with_the_command(browser):
+    with contextlib.closing(Host()) as host:
+        options = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
+        nodes = [host.node(f"pi{number:02}", *options) for number in range(13)]
+        invitation, peer = new_invitation(), ()
+        for node in nodes:
+            node.begin(invitation, *peer)
+            peer = ("--peer", "{host}:{port}".format(**node.wait_ready()))
+        wait_for(lambda: agreed_leader(nodes), 120)
+        home = ("--home", str(nodes[0].home.root))
+        with opened(browser, start_dashboard(host, *home)[1]) as page:
+            names = sorted(row["name"] for row in finished_json(host.swarm("nodes", "--json", *home)))
+            expect(page.locator("tbody tr")).to_have_count(13)
+            for name in names:
+                expect(page.get_by_role("row", name=name)).to_be_visible()
+            nodes[7].kill()
+            expect(page.get_by_role("row", name="pi07")).to_contain_text(re.compile(r"last seen .*\d"))
 
 
 def test_nodes_are_chosen_by_load_and_by_their_rows(browser):

@@ -12,7 +12,7 @@ from tests.e2e.rain.programs import failure, fetched
 from tests.mesh_processes import wait_for
 
 # isort: split
-from rain.client import blob, tasks
+from rain.client import blob, remote, tasks
 
 
 def post(cluster, body, path="/events", **headers):
@@ -114,6 +114,20 @@ def test_a_server_that_is_started_again_finds_its_governors_and_its_events(machi
     machine.start_server()
     assert wait_for(lambda: cpus_of(machine.client())) == [2]
     assert len(post(machine, {"session": equal(session.session_id)})[1]) == 5
+
+
+def test_killed_governors_leave_no_dangling_link(machine):
+    """Rain's own tests change the mode of every file there before they delete it."""
+    client = machine.start([2]).client()
+    with client.new_session() as session:
+        shouted = remote()(lambda _context, data: data.get_bytes().upper())(tasks.Concat([blob("a")]))
+        assert fetched(session, tasks.Execute(["cat", shouted], stdout=True)) == [b"A"]
+    homes = [home.root for home in machine.homes()]
+    for name in list(machine.processes):
+        machine.kill(name)
+    assert [
+        path for home in homes for path in home.rglob("*") if path.is_symlink() and not path.exists()
+    ] == []
 
 
 def test_after_sigterm_the_next_start_tidies_up(machine):
