@@ -36,7 +36,7 @@ PLUMBING = """
     add_waker add_work call_back fetch fetch_blocking fetch_output follow follow_job
     in_session is_running leave_behind node_name open remove_waker
     results_of run_trio set_exception set_result set_running_or_notify_cancel settle start_job
-    submit_task supply unfetched wait_accepted wake want_output
+    submit_reusing submit_task supply unfetched wait_accepted wake want_output
 """.split()  # noqa: SIM905
 """Methods of meshes and futures that only other parts of swarm call."""
 

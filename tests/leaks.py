@@ -27,6 +27,7 @@ from typing import Any, Protocol, TypeVar
 
 from swarm.core.errors import SwarmError
 from swarm.core.ids import ObjectName, parse_object_path, short
+from swarm.exec.ipc.result_cache import CACHE_FOLDER
 from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.exec.ipc.withdrawal import CLAIM
 from swarm.exec.isolation.sandbox import TEMPORARY
@@ -143,7 +144,7 @@ def _store_leaks(home: Home, files: list[Path], status: dict[str, Any]) -> list[
     for path in [
         path
         for path in files
-        if not path.name.startswith((DRAFT_PREFIX, WHEEL_FILES, short(BLOCKS_PREFIX)[:14]))
+        if not path.name.startswith((DRAFT_PREFIX, CACHE_FOLDER, WHEEL_FILES, short(BLOCKS_PREFIX)[:14]))
     ]:
         try:
             name = parse_object_path(path.name)

@@ -154,7 +154,8 @@ class GraphJob:
 
         Args:
             timeout: seconds to wait, None for ever.
-            node: its key. It may be given first and without the keyword, whatever its type.
+            node: its key. It may be given first and without the keyword, whatever its type. In an
+                expression, a task or its function's name will do.
 
         Raises:
             TaskError: why this node has no result; without a node, the first failure.
@@ -165,6 +166,9 @@ class GraphJob:
         if node is None:
             found = self.results(timeout)
             return next(iter(found.values())) if len(found) == 1 else found
+        node, *others = self.job.builder.aliases.get(node, [node])
+        if others:
+            raise GraphError(f"{len(others) + 1} tasks call that function; pass one, or a name like {node!r}")
         if node not in nodes:
             from swarm.client.jobs.graph_import import unknown_node  # it loads networkx
 

@@ -34,7 +34,6 @@ from swarm.client.connection.locate import find_reach
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
-from swarm.client.console.notebook import is_notebook
 from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
@@ -42,9 +41,11 @@ from swarm.client.inference.following import Following
 from swarm.client.inference.settings import Settings
 from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
+from swarm.client.jobs.building.expressions import graph_of_calls, roots_of
+from swarm.client.jobs.building.nested_tasks import asks_for_reuse
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
-from swarm.client.jobs.graph_plans import GraphPlan, nodes_named, read_graph
+from swarm.client.jobs.graph_plans import GraphPlan, aliases_of, nodes_named, read_graph
 from swarm.client.jobs.graphs import add_graph, new_job, refuse_failing_whole
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.maps.window import Window, in_flight_for
@@ -73,6 +74,7 @@ from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConfigError, ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
@@ -96,6 +98,10 @@ _making_files: Final = threading.Lock()
 _opening: Final = threading.Lock()
 open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
+
+
+class _Calls(list[Call | Program]):
+    """An expression that comes from `submit` or `map`; see `FutureSource.is_of_calls`."""
 
 
 class Mesh:
@@ -166,6 +172,7 @@ class Mesh:
         self._jobs.script = script_job()
         if self._jobs.script:  # before anything is pickled: a map pickles its function before it has a job
             leave_out_folder(script_folder())
+        current.has_connected = True
         self._loop.start()
         open_meshes.append(self)
         if not self.is_private:
@@ -174,7 +181,7 @@ class Mesh:
 
     async def serve(self, task_status: trio.TaskStatus[None]) -> None:
         """Connect, and run the session in the caller's event loop until cancelled; for `swarm.aio`."""
-        self.is_private = True
+        self.is_private = current.has_connected = True
         open_meshes.append(self)
         try:
             await self._loop.run(task_status=task_status)
@@ -280,9 +287,18 @@ class Mesh:
 
     def submit_task(self, task: Call | Program) -> Future[Any]:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
-        if self.task_defaults:
+        if self.task_defaults or asks_for_reuse(task):
             return self._plain.submit_built(task, (), {})
         return self.add_work(JobBuilder.add_task, task)
+
+    def submit_reusing(self, tasks: list[Call | Program]) -> list[Future[Any]]:
+        """Submit some tasks as a graph, which may take earlier results, and return their futures."""
+        if not tasks:
+            return []
+        is_asked = tasks[0].options.reuse_s > 0  # else only some tasks in their arguments ask
+        run = self.run_graph(_Calls(tasks), on_error="continue", reuse=is_asked)
+        self._jobs.of_calls.add(run.job)
+        return [run.futures[run.job.builder.aliases[task][0]] for task in tasks]
 
     def map(
         self, function: Callable[..., Any], /, *iterables: Iterable[Any], **options: Any
@@ -332,7 +348,7 @@ class Mesh:
         on_error: str = "",
         priority: int = 0,
         id: str | None = None,  # noqa: A002 - what the command line calls it
-        reuse: bool | None = None,
+        reuse: bool | str | None = None,
         rerun: Iterable[Hashable] = (),
         dry_run: bool = False,
         detach: bool = False,
@@ -342,7 +358,8 @@ class Mesh:
 
         Args:
             graph: a networkx.DiGraph whose nodes have the attribute "task", a workflow as a mapping, or
-                the path of a JSON or TOML file; see `swarm.client.jobs.graphs`.
+                the path of a JSON or TOML file; see `swarm.client.jobs.graphs`. Or a task, or a list of
+                tasks, with others in their arguments: then a task, or its function's name, stands for a node.
             name: of the job, for people; by default that of the graph or its file.
             keep: nodes whose results are wanted besides those of the sinks.
             targets: run only these nodes, those in `keep`, and their ancestors. They stand for the sinks.
@@ -353,8 +370,8 @@ class Mesh:
                 node it is submitted, also with ``swarm submit --id``, and after it has ended or was
                 cancelled; other work under that word, or other nodes in `keep`, are another job. None for a
                 new job each time.
-            reuse: take the results of unchanged tasks from this user's latest graphs in this folder, if those
-                were run with `reuse` or by a submitted script. By default as ``[tool.swarm]`` says.
+            reuse: take the results of unchanged tasks from this user's earlier graphs in this folder. A
+                duration is also the default of the task option. By default as ``[tool.swarm]`` says.
             rerun: nodes that run in any case, or patterns with ``*`` and ``?``. It implies `reuse`.
             dry_run: print what would run with `reuse`, and why. The job is not submitted, and has no results.
             detach: it goes on without this program, and closing waits only until the mesh has it. Like one
@@ -367,6 +384,9 @@ class Mesh:
             ConfigError: a faulty option, or an id that is no word.
             SerializationError: something in it cannot travel.
         """
+        is_of_calls = isinstance(graph, _Calls)
+        if roots := roots_of(graph):
+            graph = graph_of_calls(roots, is_of_calls)
         self._follow_folder()
         is_alone = detach or id is not None
         if is_alone:
@@ -375,17 +395,18 @@ class Mesh:
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
         job.builder.is_detached = is_alone
         job.is_graph = True
-        keep = nodes_named(keep, graph)
-        chosen: dict[Hashable, None] = {}
-        if targets is not None:
-            keep = [*nodes_named(targets, graph), *keep]
-            chosen = dict.fromkeys(keep)
-            if not chosen:
-                raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
+        job.is_of_calls = is_of_calls
+        job.builder.aliases = aliases_of(graph)
+        keep = [*nodes_named(roots if targets is None else targets, graph), *nodes_named(keep, graph)]
+        chosen = {} if targets is None else dict.fromkeys(keep)
+        if targets is not None and not chosen:
+            raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
         job.builder.is_named, self.following.may_leave = id is not None, True
         if reuse is None:
             reuse = id is None and self._folder.project.reuse
-        reusing = self._begin_graph(job, reuse, nodes_named(rerun, graph), dry_run)
+        if isinstance(reuse, str):
+            defaults["reuse"] = reuse
+        reusing = self._begin_graph(job, bool(reuse), nodes_named(rerun, graph), dry_run)
         try:
             with reusing.pickling if reusing else _pickling_of(job):
                 kept = self._add_graph(
@@ -397,8 +418,6 @@ class Mesh:
             error.__traceback__ = None
             raise
         origins = cast("list[str]", job.meta.get("origins", []))  # a job with an id does not keep them
-        if job.files is not None:
-            job.meta["has_workspace"] = True
         job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)
@@ -445,12 +464,11 @@ class Mesh:
                     "id= returns the earlier job as a whole; leave out id, or reuse, rerun and dry_run"
                 )
             return None
-        if not (
-            is_asked or self._jobs.script or (self.has_folder and is_notebook())
-        ):  # else it leaves records
+        if not self._jobs.script:  # whose graphs are the same in each attempt
             self.allow_groups(job)
+        if not (is_asked or self._jobs.script or (self.has_folder and not is_in_task())):
             return None
-        from swarm.client.reuse.graph_reuse import GraphReuse  # most programs need none of it
+        from swarm.client.reuse.graph_reuse import GraphReuse  # only graphs need it
 
         return GraphReuse(self, job, self._jobs.script, is_asked, forced, dry_run)
 

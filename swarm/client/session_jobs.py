@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import Any, Final, final
 
@@ -53,6 +54,7 @@ class SessionJobs:
     Attributes:
         script: the job of the script that this program is, if that may run again; else "".
         prepare: is given each job that takes the session's tasks, before it starts.
+        of_calls: the graphs whose futures stand for the session's own.
         is_closing: whether new work is refused.
     """
 
@@ -62,6 +64,7 @@ class SessionJobs:
         self._is_private: Final = is_private
         self.script = ""
         self.prepare: Callable[[ClientJob], object] = id
+        self.of_calls: Final = weakref.WeakSet[ClientJob]()
         self.is_closing = False
         self._mesh: Final = mesh
         self._engine: Final = engine
@@ -277,7 +280,7 @@ class SessionJobs:
 
     async def secure_results(self) -> None:
         """Fetch the results that are held, and wait until the mesh has the jobs that go on alone."""
-        for job in self._all():
+        for job in [*self._all(), *self.of_calls]:
             await keep_results(job)
         for job in self._engine.unaccepted_jobs():
             await self._engine.wait_accepted(job)

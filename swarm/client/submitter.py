@@ -10,6 +10,7 @@ from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, final
 
 from swarm.client.jobs.building.builder import JobBuilder
+from swarm.client.jobs.building.nested_tasks import asks_for_reuse
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.ranges import HEAD_COUNT, ArrayTask, fits_ranges
@@ -17,7 +18,7 @@ from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
 from swarm.client.specs.pickling.shared_objects import may_share
 from swarm.client.specs.pickling.snapshots import Batch, LazyBatch, Snapshots
-from swarm.client.specs.signatures import password_position
+from swarm.client.specs.signatures import check_call, password_position
 from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.sent_modules import SentModules, sending
@@ -59,6 +60,9 @@ class Target(Owner, Protocol):
 
     def add_work(self, add: Callable[..., Any], *arguments: Any) -> Future[Any]:
         """Add something to the job and return its future."""
+
+    def submit_reusing(self, tasks: list[Call | Program]) -> list[Future[Any]]:
+        """Submit some tasks as a graph, which may take earlier results."""
 
     def results_of(
         self, start: Start, iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
@@ -105,7 +109,23 @@ class Submitter:
         else:
             outputs, name, options = self._split_for(function)
         name = name or function_name(function)
+        if options.reuse_s > 0:
+            return self._reusing(function, [args], kwargs)[0]
         return self.target.add_work(JobBuilder.add_call, function, args, kwargs, options, name, outputs)
+
+    def _reusing(
+        self, function: Callable[..., Any], rows: Iterable[tuple[Any, ...]], kwargs: dict[str, Any]
+    ) -> list[Future[Any]]:
+        outputs, name, options = self._split_for(function)
+        own = function.chosen if isinstance(function, Preset) else {}
+        chosen = {**self.target.task_defaults, **own, **self._chosen}
+        function = function.function if isinstance(function, Preset) else function
+        name = name or function_name(function)
+        calls: list[Call | Program] = []
+        for args in rows:
+            check_call(function, args, kwargs)
+            calls.append(Call(function, args, kwargs, options, name, outputs, chosen))
+        return self.target.submit_reusing(calls)
 
     def map(
         self, function: Callable[..., Any], /, *iterables: Iterable[Any], **kwargs: Any
@@ -113,6 +133,8 @@ class Submitter:
         """Submit one call for each item and return the futures in order; see :meth:`swarm.Mesh.map`."""
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
+        if self._split_for(function)[2].reuse_s > 0:
+            return self._reusing(function, zip(*iterables, strict=False), kwargs)
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
         # Producing other items may write the files that they name.
         with self.target.folder_as_now() if is_at_hand else contextlib.nullcontext():
@@ -173,7 +195,11 @@ class Submitter:
             raise LocalProtocolError(why_no_more(work, kwargs))
         self._check_for_tasks()
         defaults = {key: value for key, value in self.target.task_defaults.items() if key not in work.chosen}
-        future = self.target.add_work(JobBuilder.add_task, with_options(work, defaults | self._chosen))
+        changed = with_options(work, defaults | self._chosen)
+        if asks_for_reuse(changed):
+            (future,) = self.target.submit_reusing([changed])
+        else:
+            future = self.target.add_work(JobBuilder.add_task, changed)
         work.future = future
         return future
 
@@ -229,6 +255,8 @@ class Submitter:
 
     def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start:
         outputs, name, options = self._split_for(function)
+        if options.reuse_s > 0:
+            return lambda args: self._reusing(function, [args], kwargs)[0]
         name = name or function_name(function)
         # Now: producing the items may change the function.
         with sending(self.target.sent_modules(options.environment or self.target.environment)):

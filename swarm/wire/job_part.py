@@ -76,6 +76,8 @@ KEYS_MAX: Final = 50_000
 """Only the first so many tasks of a job have their keys there."""
 REUSE: Final = "reuse"
 """In the meta of part 0 of a script, or of a graph with identities: see `swarm.client.reuse`."""
+SAMPLE: Final = "sample"
+"""Likewise, of such a graph, a few of its keys; see `swarm.client.reuse.earlier_runs`."""
 RECORD: Final = "record"
 """In a program's payload: its last output says what it has used (`swarm.workspace.steps.task_record`).
 It is the last key, so a leader need not decode the payload."""
@@ -148,6 +150,8 @@ class TaskOptions(Record):
         tolerated: the positions of the inputs that may have failed; see `swarm.wire.failed_inputs`.
         hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
             that were decoded have none, and tasks that differ only in hints are of one kind.
+        reuse_s: for how long its result may be reused, even if it used the network; -1 if the user has not
+            said. Only the client's planner reads it, so it does not travel.
     """
 
     __slots__ = (
@@ -166,6 +170,7 @@ class TaskOptions(Record):
         "replicas",
         "resources",
         "retries",
+        "reuse_s",
         "signer",
         "tags",
         "timeout_s",
@@ -194,7 +199,9 @@ class TaskOptions(Record):
         python_min: str = "",
         pin: bytes = b"",
         tolerated: tuple[int, ...] = (),
+        reuse_s: float = -1.0,
     ) -> None:
+        self.reuse_s: Final = reuse_s
         self.tolerated: Final = tolerated
         self.pin: Final = pin
         self.level: Final = level
@@ -236,7 +243,8 @@ class TaskOptions(Record):
             self.python_min,
             self.pin,
             self.tolerated,
-            self.hints,  # stays the last
+            self.reuse_s,  # these two stay the last
+            self.hints,
         )
 
     def python_need(self) -> str:
@@ -245,7 +253,7 @@ class TaskOptions(Record):
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
-        fields = list(self.fields()[:-1])
+        fields = list(self.fields()[:-2])
         whole = whole_units(self.resources)
         fields[9] = resource_words(whole)
         fields.insert(15, [] if whole == self.resources else resource_words(self.resources))

@@ -45,11 +45,11 @@ def run(reach):
 @pytest.mark.parametrize(
     ("wrapper", "wrapped", "internal"),
     [
-        (aio.Mesh, swarm.Mesh, MESH_INTERNALS),
+        (aio.Mesh, swarm.Mesh, {*MESH_INTERNALS, "submit_reusing"}),
         (aio.GraphJob, swarm.GraphJob, {"unread_failure"}),
         (aio.JobHandle, JobHandle, set()),
         (aio.OpenJob, OpenJob, set()),
-        (aio.Submitter, Submitter, {"imap_starter"}),
+        (aio.Submitter, Submitter, {"imap_starter", "submit_built"}),
     ],
 )
 def test_no_method_is_missing(wrapper, wrapped, internal):

@@ -101,7 +101,7 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     given["shared"] = [*given["shared"], *map(Path, project.with_words())]
     variables = {**project.variables, **variables_in(given["env"])}
     # The command may be a client, whose own tasks then get the same.
-    reuse = project.reuse if given.get("reuse") is None else given["reuse"]
+    reuse = given.get("reuse") is not False and (project.reuse or bool(given.get("reuse")))
     shared = [os.path.relpath(path) for path in given["shared"] if absolute(path).is_relative_to(Path.cwd())]
     env = [f"{name}={value}" for name, value in variables.items()]
     variables |= project.as_variable({"with": shared, "env": env, "reuse": reuse})

@@ -238,11 +238,11 @@ def with_project(args: A, may_reuse: bool, is_script: bool = False) -> A:
             defaults[keyword] = typed
         elif key == "tag" or not is_script:
             changes[key] = defaults[keyword]
-    project = project._replace(task_defaults=defaults).passing_defaults()
+    is_reusing = bool(project.reuse) and may_reuse and not args.idempotency_key
+    reuse = bool(args.rerun) or (args.reuse if is_given("reuse") else is_reusing)
+    project = project._replace(task_defaults=defaults, reuse=reuse and project.reuse).passing_defaults()
     if args.workspace:
         changes["shared"] = (*args.shared, *map(Path, project.with_words()))
-    is_reusing = project.reuse and may_reuse and not args.idempotency_key
-    reuse = bool(args.rerun) or (args.reuse if is_given("reuse") else is_reusing)
     return replace(args, env=(*project.env_words(), *args.env), reuse=reuse, **changes)
 
 

@@ -15,6 +15,7 @@ from swarm.cli.submit.input_files import use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
 from swarm.client.jobs.graph_plans import GraphPlan, read_graph
 from swarm.client.jobs.graphs import add_graph
+from swarm.client.project.options import project_options
 from swarm.core.errors import StorageError
 
 if TYPE_CHECKING:
@@ -33,6 +34,8 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
     from swarm.client.steps.building import Steps
     from swarm.client.steps.scanning import files_of, words_of
 
+    if args.reuse and not isinstance(duration := project_options().reuse, bool):
+        options["reuse"] = duration
     saved = _saved_changes(args)
     words = words_of(plan.tasks) or [path]
     workspace, shared = workspace_for(words, args, in_place=True)

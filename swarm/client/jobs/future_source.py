@@ -23,11 +23,14 @@ class FutureSource:
         job: the id of the job or actor in the mesh, empty for none.
         counts: of its tasks: (total, done, failed, running).
         can_fetch: whether the mesh keeps large results, so that a future may drop their bytes.
+        is_of_calls: whether it is the graph of calls that `submit` or `map` may reuse. Results pass between
+            it and other jobs as data.
     """
 
     job = b""
     counts = (0, 0, 0, 0)
     can_fetch = False
+    is_of_calls = False
 
     def drop(self, future: Any) -> None:
         """Handle the loss of a future; called by the garbage collector, in any thread."""

@@ -70,6 +70,7 @@ WORKFLOW_KEYS: Final = (
     "speculative",
     "expected_s",
     "expected_bytes",
+    "reuse",
     *("quorum", "copies", "max_errors", "max_runs", "deadline_s", "same_platform", "compare"),
 )
 """The attributes of a workflow's task; anything else is a mistake and is said."""
@@ -94,7 +95,7 @@ _ONLY_FOR: Final = {
 }
 _DOTTED_KEY: Final = 'in TOML, a key with a dot needs quotes: "data.txt" = …'
 _NUMBERS: Final = ("cpus", "retries", "crash_retries", "replicas")
-_FLAGS: Final = ("order_only", "allow_failure", "shell", "speculative")
+_FLAGS: Final = ("order_only", "allow_failure", "shell", "speculative", "reuse")
 
 
 class Edge(NamedTuple):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from swarm.client.jobs.building.expressions import ALIASES
 from swarm.core.errors import GraphError
 from swarm.formats.documents import parse_json, parse_toml
 from swarm.formats.text import DATA_SIZE_MAX, MIB, decode_text, read_bytes
@@ -65,9 +66,16 @@ def read_graph(source: object, targets: Collection[Hashable] = ()) -> GraphPlan:
 def nodes_named(given: object, source: object) -> list[Hashable]:
     """Return one node or several as a list. A tuple that is a node of the graph `source` means that node."""
     is_list = isinstance(given, Iterable) and not isinstance(given, str)
-    if is_list and not (hasattr(source, "has_node") and source.has_node(given)):
-        return list(cast("Iterable[Hashable]", given))
-    return [given]
+    is_list = is_list and not (hasattr(source, "has_node") and source.has_node(given))
+    names = list(cast("Iterable[Hashable]", given)) if is_list else [given]
+    aliases = aliases_of(source)
+    return [node for name in names for node in aliases.get(name, [name])] if aliases else names
+
+
+def aliases_of(source: object) -> Mapping[Hashable, Sequence[Hashable]]:
+    """Return the nodes for which a task or a function's name stands, in the graph of an expression."""
+    aliases: Mapping[Hashable, Sequence[Hashable]] = getattr(source, "graph", {}).get(ALIASES, {})
+    return aliases
 
 
 def _plan_of(
@@ -82,7 +90,7 @@ def _plan_of(
     elif isinstance(source, networkx.Graph):
         graph = cast("networkx.DiGraph[Any]", source)  # `order_graph` refuses the other kinds
     else:
-        raise GraphError(f"a graph is a networkx.DiGraph, a mapping or a file, not {source!r}")
+        raise GraphError(f"a graph is a networkx.DiGraph, a mapping, a file or tasks, not {source!r}")
     is_workflow = isinstance(source, Mapping) and "format" not in source
     tasks = order_graph(graph, is_stable=is_workflow, targets=targets)
     return GraphPlan(tasks, graph, str(graph.graph.get("name") or name), folder, graph is not source)

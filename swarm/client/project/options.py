@@ -50,12 +50,13 @@ class ProjectOptions(NamedTuple):
     Attributes:
         paths: of ``with``: those that exist, absolute.
         variables: of ``env``: those that have a value.
+        reuse: as for `swarm.Mesh.run_graph`.
         task_defaults: keywords of `swarm.task`.
     """
 
     paths: tuple[Path, ...] = ()
     variables: Mapping[str, str] = {}
-    reuse: bool = False
+    reuse: bool | str = False
     task_defaults: Mapping[str, Any] = {}
 
     def with_words(self) -> list[str]:
@@ -68,9 +69,10 @@ class ProjectOptions(NamedTuple):
 
     def passing_defaults(self) -> ProjectOptions:
         """Return them with the variable by which the work's own tasks get the defaults."""
-        if not self.task_defaults:
+        duration = {} if isinstance(self.reuse, bool) else {"reuse": self.reuse}
+        if not (self.task_defaults or duration):
             return self
-        return self._replace(variables={**self.variables, **self.as_variable()})
+        return self._replace(variables={**self.variables, **self.as_variable(duration)})
 
     def as_variable(self, more: Mapping[str, object] | None = None) -> dict[str, str]:
         """Return the variable that gives a client on a node the defaults of tasks, and `more` of a table."""
@@ -137,12 +139,10 @@ def _checked(key: str, value: Any) -> Any:
         close = get_close_matches(key.lower(), _KEYS, 1)
         cure = f"did you mean {close[0]!r}?" if close else f"it has {', '.join(_KEYS)}"
         raise ConfigError(f"unknown key {key!r}; {cure}")
-    if key == "reuse" and not isinstance(value, bool):
-        raise ConfigError(f"reuse is true or false, without quotes, not {value!r}")
     if key in ("memory", "disk") and (complaint := missing_unit(str(value))):
         raise ConfigError(f"{key}: {complaint}")
-    if key in TASK_KEYS:
-        make_options(**{TASK_KEYS[key]: value})
+    if key in (*TASK_KEYS, "reuse"):
+        make_options(**{TASK_KEYS.get(key, key): value})
     return _words(key, value) if key in ("with", "env") else value
 
 

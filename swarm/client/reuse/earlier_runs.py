@@ -1,8 +1,15 @@
-"""The finished tasks of earlier graphs, from which a new graph may take results."""
+"""The finished tasks of earlier graphs, from which a new graph may take results.
+
+A folder may have thousands of those graphs. So the row of each has a *sample* of its keys, which tells
+whether reading it is worthwhile.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import heapq
+import math
+import time
 from collections import defaultdict
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
@@ -10,15 +17,20 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
 from swarm.client.management.task_records import FinishedTask, finished_tasks
-from swarm.core.ids import JOB_ID_SIZE, parse_short
-from swarm.wire.job_part import REUSE
+from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.wire.job_part import REUSE, SAMPLE
 from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
 
 READ_MIN: Final = 20_000
-"""Older submissions are read until this many tasks are known, or three times as many as the graph has."""
+"""Once this many tasks are read, or three times as many as a graph has, only samples decide."""
+_QUESTION_COST: Final = 200
+"""Asking for a job takes as long as reading so many tasks."""
+_SAMPLE_COUNT: Final = 16
+_DIGITS: Final = 6
+"""Of a label in a sample, and of the digest behind it."""
 
 
 class Run(NamedTuple):
@@ -28,12 +40,14 @@ class Run(NamedTuple):
         graph: the finished tasks of its job, by their labels.
         is_own: whether an earlier attempt of this very script has submitted it.
         digests: the `GraphPickling.digests` of its job.
+        is_retried: whether the new job is a retry of its submission.
     """
 
     task: FinishedTask
     graph: dict[bytes, FinishedTask]
     is_own: bool
     digests: dict[str, str]
+    is_retried: bool = False
 
 
 class Submission(NamedTuple):
@@ -41,6 +55,12 @@ class Submission(NamedTuple):
 
     graphs: list[dict[str, Any]]
     is_own: bool = False
+    is_retried: bool = False
+
+
+def sample_of(keys: Collection[bytes]) -> str:
+    """Return the sample of a graph with some keys."""
+    return " ".join(map(_shortened, heapq.nsmallest(_SAMPLE_COUNT, keys)))
 
 
 @final
@@ -63,8 +83,10 @@ class EarlierRuns:
         self.names: Final = set[str]()
         self.taken: Final = taken
         self.is_empty: Final = not submissions
-        self._unread: Final = submissions
-        self._count = 0
+        self._unread = submissions
+        self._submitted_at: Final = {
+            row["job"]: row.get("submitted_at") for submission in submissions for row in submission.graphs
+        }
         self.has_layers = False
 
     def note_followed(self, session: Session, job: bytes) -> None:
@@ -77,13 +99,26 @@ class EarlierRuns:
         Raises:
             SwarmError: the mesh is out of reach.
         """
-        limit = self._count + max(READ_MIN, 3 * len(keys))
-        lacking = list(keys)
-        while self._unread and self._count < limit:
-            lacking = [key for key in lacking if not self.untaken(key)]
-            if not lacking:
-                return
-            self._read(session, self._unread.pop(0))
+        room = max(READ_MIN, 3 * len(keys))
+        lacking = {_shortened(key): key for key in keys if not self.untaken(key)}
+        labels = {word[:_DIGITS] for word in lacking}
+        skipped = []
+        for submission in self._unread:
+            samples = [row.get(SAMPLE, "").split() for row in submission.graphs]
+            words = {word for sample in samples for word in sample}
+            is_whole = all([0 < len(sample) < _SAMPLE_COUNT for sample in samples])
+            may_help = not is_whole or any([word[:_DIGITS] in labels for word in words])
+            if lacking and ((room > 0 and may_help) or not words.isdisjoint(lacking.keys())):
+                room -= _QUESTION_COST + self._read(session, submission)
+                lacking = {word: key for word, key in lacking.items() if not self.untaken(key)}
+            else:
+                skipped.append(submission)
+        self._unread = skipped
+
+    def age_s(self, run: Run) -> float:
+        """Return how long ago the job that has really made a run was submitted; infinity if it is gone."""
+        submitted_at = self._submitted_at.get(short(run.task.origin[:JOB_ID_SIZE]))
+        return abs(time.time() - submitted_at) if submitted_at else math.inf
 
     def untaken(self, key: bytes) -> list[Run]:
         """Return the runs with a key that no graph has reused yet."""
@@ -92,15 +127,23 @@ class EarlierRuns:
             run for run in runs if self.taken.isdisjoint([run.task.origin, run.task.origin[:JOB_ID_SIZE]])
         ]
 
-    def _read(self, session: Session, submission: Submission) -> None:
+    def _read(self, session: Session, submission: Submission) -> int:
+        """Return how many tasks it has."""
+        count = 0
         for row in submission.graphs:
             graph: dict[bytes, FinishedTask] = {}
             for task in _tasks_of(session, parse_short(row["job"], JOB_ID_SIZE)):
                 graph[task.key[:LABEL_SIZE]] = task
-                self.by_key[task.key].append(Run(task, graph, submission.is_own, row.get(REUSE, {})))
+                run = Run(task, graph, submission.is_own, row.get(REUSE, {}), submission.is_retried)
+                self.by_key[task.key].append(run)
                 self.names.add(task.name)
                 self.has_layers |= has_step_outputs(task.outputs)
-            self._count += len(graph)
+            count += len(graph)
+        return count
+
+
+def _shortened(key: bytes) -> str:
+    return key[:LABEL_SIZE].hex()[:_DIGITS] + key[LABEL_SIZE:].hex()[:_DIGITS]
 
 
 def _tasks_of(session: Session, job: bytes) -> list[FinishedTask]:

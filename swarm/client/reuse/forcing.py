@@ -15,7 +15,7 @@ def nodes_matching(pattern: Hashable, names: Mapping[Hashable, str]) -> list[Has
     return [
         node
         for node, name in names.items()
-        for text in {str(node), name}
+        for text in {str(node), name, name.partition("(")[0]}
         if isinstance(pattern, str) and (text == pattern or fnmatchcase(text, pattern))
     ]
 

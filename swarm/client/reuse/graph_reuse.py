@@ -16,20 +16,21 @@ import sys
 import tempfile
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Hashable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say, say_once
 from swarm.client.errors import Refused
-from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
+from swarm.client.jobs.building.task_keys import TaskKeys
 from swarm.client.jobs.reruns import script_folder
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.program_end import fail_at_exit
 from swarm.client.reuse.cached_results import CachedResults
-from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
+from swarm.client.reuse.earlier_runs import EarlierRuns, Submission, sample_of
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons
@@ -42,11 +43,12 @@ from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
+from swarm.packages.platforms import installed_folders
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
-from swarm.wire.job_part import NOT_REUSED, REUSE
+from swarm.wire.facts import digest_of
+from swarm.wire.job_part import NOT_REUSED, REUSE, SAMPLE
 from swarm.wire.levels import LEVEL_0_10
-from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -54,8 +56,6 @@ if TYPE_CHECKING:
     from swarm.client.management.session import WorkSession
     from swarm.client.reuse.saved_changes import SavedChanges
 
-SUBMISSIONS_MAX: Final = 10
-"""So many of the latest submissions from a folder are searched when the user asks for reuse."""
 REASONS_MAX: Final = 10_000
 FINISHING_S: Final = 10.0
 """How long a restarted script waits for the running tasks of the graph that it has replaced."""
@@ -86,7 +86,9 @@ class _Script:
         self._row = row
         self._chain = chain
         self._submissions = [
-            Submission(some, parent == script) for parent, some in zip(chain, graphs, strict=True) if some
+            Submission(some, parent == script, True)
+            for parent, some in zip(chain, graphs, strict=True)
+            if some
         ]
         self._earlier: dict[bool, EarlierRuns] = {}
         self._taken: set[bytes] = set()
@@ -140,13 +142,13 @@ class GraphReuse:
         self._job = job
         self._parent = script
         self._rerun = rerun
-        self._is_asked = is_asked
         self._updated = updated
         with _lock:
             if script and script not in _scripts:
                 _scripts[script] = _Script(mesh, script)
         self._script = _scripts.get(script)
         self._request = self._script.request if self._script else None
+        self._is_asked = is_asked or self._request is not None
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
         job.builder.keys = TaskKeys(job.builder, is_graph=True)
         pickling = GraphPickling()
@@ -172,32 +174,37 @@ class GraphReuse:
         if job.builder.signer is None:  # a signature covers the tasks' environments
             skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
             name = str(_SCRIPT).removeprefix(f"{script_folder()}/") if self._parent else _SCRIPT.name
-            variable = f"{module_version(ANY_MODULE)} {self._parent}:{skeletons} {name}"
+            packages = module_version(ANY_MODULE) if self._parent else _digest_of_installed()
+            variable = f"{packages} {self._parent}:{skeletons} {name}"
             job.builder.describe_client(functools.partial(_with_records, variable))
+        assert job.builder.keys is not None, "the constructor has given it keys"
+        keys = job.builder.keys
+        job.meta[SAMPLE] = sample_of(keys.of_runs)
+        may_look = self._is_asked or keys.has_reusable
         with _lock:
-            earlier = self._earlier_runs()
+            earlier = self._earlier_runs(may_look)
             if self._script is not None and not self._is_dry:
                 replaced = pick_up_graph(self._mesh, job, self._parent, kept)
                 if job.builder.is_found():
                     earlier.note_followed(self._mesh, job.job)
                     return
                 _wait_until_still(self._mesh, replaced)
-            if self._is_asked or self._request is not None or not earlier.is_empty:
-                self._plan(earlier, forced)
+            if may_look or not earlier.is_empty:
+                self._plan(earlier, forced, keys)
         if self._request and self._request.get("is_dry"):
             raise SystemExit
 
-    def _earlier_runs(self) -> EarlierRuns:
+    def _earlier_runs(self, is_asked: bool) -> EarlierRuns:
         if self._script is not None:
-            return self._script.earlier_runs(self._mesh, self._is_asked or self._request is not None)
-        return EarlierRuns(self._own_submissions(), set())
+            return self._script.earlier_runs(self._mesh, is_asked)
+        return EarlierRuns(self._own_submissions(is_asked), set())
 
-    def _own_submissions(self) -> list[Submission]:
+    def _own_submissions(self, is_asked: bool) -> list[Submission]:
         chain = retry_chain(self._mesh, self._updated.job) if self._updated else []
         rows = {row["job"]: row for row in ask_patiently(self._mesh, "jobs", {})} if chain else {}
         own = {"folder": _own_folder(), "submitter": self._job.meta["submitter"]}
-        others = _submissions_from(self._mesh, own, chain) if self._is_asked else []
-        return [Submission([rows[job]]) for job in chain if job in rows] + others
+        others = _submissions_from(self._mesh, own, chain) if is_asked else []
+        return [Submission([rows[job]], is_retried=True) for job in chain if job in rows] + others
 
     def _forced(self) -> set[int]:
         builder = self._job.builder
@@ -213,20 +220,16 @@ class GraphReuse:
             forced += nodes
         return {task for node in forced for task in builder.tasks_of(node)}
 
-    def _plan(self, earlier: EarlierRuns, forced: set[int]) -> None:
+    def _plan(self, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> None:
         mesh, job = self._mesh, self._job
-        assert job.builder.keys is not None, "the constructor has given it keys"
         specs = job.builder.pending_specs()
-        keys = job.builder.keys.by_task
-        own_keys = [
-            key for key, spec in zip(keys, specs, strict=True) if key != BROUGHT and spec.kind != KIND_DATA
-        ]
-        earlier.read_for(mesh, own_keys)
-        runs = [run for key in own_keys for run in earlier.untaken(key)]
+        earlier.read_for(mesh, keys.of_runs)
+        runs = [run for key in keys.of_runs for run in earlier.untaken(key)]
         check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
         wanted = list(filter(job.table.is_wanted, range(len(specs))))
+        may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10
         plan = Plan(
-            Graph(specs, keys, wanted, forced, mesh.engine.session.mesh_level >= LEVEL_0_10), earlier, check
+            Graph(specs, keys.by_task, wanted, forced, may_lack_layers, self._is_asked), earlier, check
         )
         stored = CachedResults(mesh, job.job)
         needed = plan.settle(stored.has)
@@ -249,7 +252,10 @@ class GraphReuse:
         total = job.builder.run_count
         reasons = list(filter(None, plan.reasons.values()))
         line = reuse_line(total - len(plan.open), total, reasons, len(plan.open) - len(plan.reasons))
-        say(f"swarm: {'would have ' if self._is_dry else ''}{line}\n")
+        if job.is_of_calls and total == 1:  # a loop may submit thousands
+            say_once(line)
+        else:
+            say(f"swarm: {'would have ' if self._is_dry else ''}{line}\n")
         if len(plan.open) > len(plan.reasons) and job.is_graph and not self._is_dry:
             mesh.on_close.append(self._say_outcome)
 
@@ -273,6 +279,13 @@ class GraphReuse:
 
 def _own_folder() -> str:
     return readable(str(Path.cwd().resolve()))
+
+
+def _digest_of_installed() -> str:
+    """Return what changes whenever a package is installed here, without reading the packages' files."""
+    folders = [str(folder) for _, folder in installed_folders(sys.path).values()]
+    times = [os.lstat(folder).st_ctime_ns for folder in folders]
+    return digest_of(ascii([folders, times]).encode()).hex()
 
 
 def _traced(job: ClientJob) -> bytes:
@@ -317,18 +330,15 @@ def _graphs_of(rows: list[dict[str, Any]], script: str) -> list[dict[str, Any]]:
 
 
 def _submissions_from(mesh: WorkSession, own: dict[str, Any], skipped: list[str]) -> list[Submission]:
-    """Return the latest submissions with the ``folder`` and ``submitter`` of a row, but for some scripts."""
+    """Return the submissions with the ``folder`` and ``submitter`` of a row, but for some scripts."""
     rows = ask_patiently(mesh, "jobs", {})
+    children = defaultdict[str, list[dict[str, Any]]](list)
+    for row in rows:
+        children[row.get("parent", "")].append(row)
     submissions: list[Submission] = []
-    for row in reversed(rows):
+    for row in reversed(children[""]):
         is_alike = all([key in own and row.get(key) == own[key] for key in ("folder", "submitter")])
-        if (
-            is_alike
-            and row["job"] not in skipped
-            and "parent" not in row
-            and (REUSE in row or "script" in row)
-            and len(submissions) < SUBMISSIONS_MAX
-        ):
-            if graphs := _graphs_of(rows, row["job"]) if "script" in row else [row]:
+        if is_alike and row["job"] not in skipped and (REUSE in row or "script" in row):
+            if graphs := _graphs_of(children[row["job"]], row["job"]) if "script" in row else [row]:
                 submissions.append(Submission(graphs))
     return submissions

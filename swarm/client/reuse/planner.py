@@ -39,6 +39,7 @@ class Graph(NamedTuple):
         wanted: the tasks whose results the user gets.
         forced: those that run in any case, unless an earlier attempt of this script has run them.
         may_lack_layers: whether its leader knows the marks of freed layers.
+        is_asked: False if only tasks with the option `reuse` may take the results of other submissions.
     """
 
     specs: list[TaskSpec]
@@ -46,6 +47,7 @@ class Graph(NamedTuple):
     wanted: Collection[int]
     forced: Collection[int]
     may_lack_layers: bool = True
+    is_asked: bool = True
 
 
 class Check(Protocol):
@@ -200,6 +202,8 @@ class Plan:
         """Return the offer of a run for a task with its key, or why it does not count."""
         if index in self._graph.forced and not run.is_own:
             return "you asked to rerun them"
+        if not run.is_own and (why := self._why_forbidden(spec.options.reuse_s, run)):
+            return why
         if (inputs_digest := self._inputs_digest(spec, run)) is None:
             return "their inputs have changed"
         if change := self._check.change_of(spec, run):
@@ -214,6 +218,14 @@ class Plan:
         if not (self._has_layers or differences):
             return _Offer(run, inputs_digest)
         return _Offer(run, condition_of(inputs_digest, watched, start, wanted))
+
+    def _why_forbidden(self, reuse_s: float, run: Run) -> str:
+        """Return how a task's option `reuse` rules a run out, else ""."""
+        if reuse_s < 0:
+            return "" if self._graph.is_asked or run.is_retried else "you have not asked to reuse them"
+        if not reuse_s:
+            return "they have reuse=False"
+        return "their results are too old" if self._earlier.age_s(run) > reuse_s else ""
 
     def _inputs_digest(self, spec: TaskSpec, run: Run) -> bytes | None:
         """Return the digest of the inputs that a run had, as those of a new task; None if it cannot get them.

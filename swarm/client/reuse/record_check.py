@@ -24,7 +24,7 @@ from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import layer_untrusted
-from swarm.workspace.steps.task_record import INHERITED, TaskRecord, watched_by
+from swarm.workspace.steps.task_record import INHERITED, NETWORK, TaskRecord, watched_by
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -108,13 +108,16 @@ class RecordCheck:
         written = run.task.written()
         if written is None:
             return "they write too many files"
-        if self._has_other_modules(record, run.digests):
-            return "a module that they import, or one of its variables, has changed"
+        if why := self._change_of_modules(record, run.digests):
+            return why
         patterns = run.task.patterns()
         results = self._results_of(run) if patterns else frozenset()
         environments = (run.task.environment, spec.options.environment)
-        case = (id(record), *environments, results, *written.items(), *patterns.items())
+        may_use_network = spec.options.reuse_s > 0 and record.uses_network
+        case = (id(record), may_use_network, *environments, results, *written.items(), *patterns.items())
         if case not in self._known:
+            if may_use_network and record.obstacle == NETWORK:
+                record = record._replace(obstacle="")
             self._known[case] = self._change_in(record, written, *environments, Unlisted(results, patterns))
         return self._known[case]
 
@@ -137,7 +140,7 @@ class RecordCheck:
         before = {encoded(name): FOLDER for name, seen in record.versions.items() if seen == (stat.S_IFDIR,)}
         return watched_by(record).view_of([now, *self.indexes]), before | record.inherited
 
-    def _has_other_modules(self, record: TaskRecord, before: dict[str, str]) -> bool:
+    def _change_of_modules(self, record: TaskRecord, before: dict[str, str]) -> str:
         names = {
             module
             for module, file in record.sources.items()
@@ -146,7 +149,11 @@ class RecordCheck:
         # A module without a digest may have led to any other.
         if record.loads_code or len(names) < len(record.imported):
             names = {*before, *self._digests}
-        return any([before.get(name) != self._digests.get(name) for name in names])
+        changed = [name for name in names if before.get(name) != self._digests.get(name)]
+        if not changed:
+            return ""
+        what = f"the module {max(changed)!r}" if max(changed) else "a variable of a module"
+        return f"{what} has changed, and they may load it"
 
     def _change_in(
         self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes, unlisted: Unlisted

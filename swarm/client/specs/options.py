@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import math
 import re
@@ -43,6 +44,7 @@ WISHES: Final = (
     "crash_retries",
     "expected_s",
     "expected_bytes",
+    "reuse",
     *QUORUM_OPTIONS,
 )
 """What :func:`make_options` takes."""
@@ -116,6 +118,7 @@ def make_options(
     expected_s: float | str | None = None,
     expected_bytes: object = None,
     prefer: str | None = None,
+    reuse: bool | str | None = None,
     **redundancy: object,
 ) -> TaskOptions:
     """Return checked options; equal arguments give the same object.
@@ -137,6 +140,8 @@ def make_options(
         expected_s: how long it will run on a node of speed 1, read as `timeout_s`; a hint for placement.
         expected_bytes: the size of each of its results, read as `memory`, or a list with one for each.
         prefer: a tag of the nodes on which it should run, if one of them can take it within a minute.
+        reuse: whether an earlier result may stand for it, even if it uses the network; or for how long, as
+            in "12h". None leaves that to its graph.
         redundancy: `QUORUM_OPTIONS`; see `swarm.client.specs.quorums`.
 
     Raises:
@@ -162,9 +167,21 @@ def make_options(
         options = changed(
             options, tags=words, environment=packed, resources=held, crashes_max=crashes, hints=hints
         )
+    if reuse is not None:
+        options = changed(options, reuse_s=_reuse_s(reuse))
     if prefer is not None:
         options = _preferring(options, prefer)
     return _with_quorum(options, redundancy) if redundancy else options
+
+
+def _reuse_s(reuse: object) -> float:
+    if isinstance(reuse, bool):
+        return math.inf if reuse else 0.0
+    if isinstance(reuse, str):  # 1 might mean a second, or True
+        with contextlib.suppress(ConfigError):
+            return duration_s(reuse, "reuse")
+    cure = 'true or false, without quotes, or a duration such as "12h"'
+    raise ConfigError(f"reuse is {cure}, not {shown(reuse)}")
 
 
 def _preferring(options: TaskOptions, tag: object) -> TaskOptions:

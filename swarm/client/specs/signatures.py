@@ -72,6 +72,14 @@ def _open_parameters(function: Callable[..., Any], given: int) -> set[str]:
     return names
 
 
+def takes_any_keyword(function: Callable[..., Any]) -> bool:
+    """Return whether a function has ``**kwargs``, or does not tell."""
+    try:
+        return inspect.getfullargspec(inspect.unwrap(function)).varkw is not None
+    except TypeError:
+        return True
+
+
 def with_named_passwords(
     function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:

@@ -27,7 +27,7 @@ from swarm.client.specs.options import (
 )
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text, checked_variables
-from swarm.client.specs.signatures import open_parameters
+from swarm.client.specs.signatures import open_parameters, takes_any_keyword
 from swarm.client.specs.variants import Variant, changes_by_condition
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
@@ -275,10 +275,14 @@ def take_options(function: Callable[..., Any], given: int, kwargs: dict[str, Any
         given: how many positional arguments it gets.
         kwargs: the keywords.
     """
-    if KEYWORD_OPTIONS.isdisjoint(kwargs):
+    called = function.function if isinstance(function, Preset) else function
+    known = KEYWORD_OPTIONS
+    if "reuse" in kwargs and not takes_any_keyword(called):  # to which older programs pass it
+        known |= {"reuse"}
+    if known.isdisjoint(kwargs):
         return {}
-    declared = open_parameters(function.function if isinstance(function, Preset) else function, given)
-    return {key: kwargs.pop(key) for key in list(kwargs) if key in KEYWORD_OPTIONS and key not in declared}
+    declared = open_parameters(called, given)
+    return {key: kwargs.pop(key) for key in list(kwargs) if key in known and key not in declared}
 
 
 def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, TaskOptions]:

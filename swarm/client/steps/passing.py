@@ -68,6 +68,7 @@ def add_graph_with_files(
     else:
         return add_graph(job, plan, keep, defaults)
     job.files = GraphFiles(mesh, job, folder)
+    job.meta["has_workspace"] = True
     shell = _shell_for(mesh, job, defaults)
     job.builder.environment = environments.with_variables(job.builder.environment, shell.variables(), job)
     steps = Steps(job, live or folder, shell.is_checked, shell.is_reviewed and bool(shell.home))

@@ -38,6 +38,7 @@ class Executor:
         ticket: admits the attempt to its client's desk; b"" if no client waits for it.
         is_retiring: whether it ends after the attempt.
         has_late_source: whether it has fetched a module of an editable install, whose edits no record shows.
+        has_connected: whether the attempt has opened a mesh. No record shows what its own tasks use.
         guest_home: where a function finds the login to the mesh that runs it.
         restarts: how often the standalone process that it runs had started before; 0 after hibernation.
     """
@@ -54,6 +55,7 @@ class Executor:
         self.ticket = b""
         self.is_retiring = False
         self.has_late_source = False
+        self.has_connected = False
         self.guest_home: Path | None = None
         self.restarts = 0
 

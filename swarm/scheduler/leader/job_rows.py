@@ -20,7 +20,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, REUSE
+from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, REUSE, SAMPLE
 from swarm.wire.messages import AUXILIARY, FAULT, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
@@ -180,6 +180,8 @@ def _add_reuse(row: dict[str, object], job: Job) -> None:
         row["reused"] = len(job.history.reused)
     if isinstance(job.meta.get(REUSE), dict):
         row[REUSE] = job.meta[REUSE]
+    if isinstance(job.meta.get(SAMPLE), str):
+        row[SAMPLE] = job.meta[SAMPLE]
     origins = job.meta.get("origins")
     if isinstance(origins, list) and origins:
         row["folder"] = origins[0]

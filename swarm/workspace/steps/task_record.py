@@ -23,8 +23,8 @@ from swarm.workspace.observations import (
 _PLAIN_BYTES_MAX: Final = 64 * 1024 * 1024
 INHERITED: Final = (-1,)
 """The version of a name that an earlier call has found in a layer."""
-
-
+NETWORK: Final = "they use the network"
+"""The obstacle of a task that has no other."""
 HIDDEN: Final = "~/."
 """How the names of settings and caches in the home folder begin."""
 
@@ -78,6 +78,7 @@ class TaskRecord(NamedTuple):
         wildcards: of such a command, as in `StepRecord`.
         report: of a function, the pickle of its `swarm.state.script_state.Report` if it has made one.
         asked: the names that it has looked for and then created; see `swarm.workspace.observer.Begun`.
+        uses_network: it becomes the `obstacle` when the record is packed, unless there is another.
     """
 
     node: str
@@ -103,6 +104,7 @@ class TaskRecord(NamedTuple):
     wildcards: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
     report: bytes = b""
     asked: tuple[str, ...] = ()
+    uses_network: bool = False
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
@@ -115,6 +117,7 @@ class TaskRecord(NamedTuple):
     def packed(self) -> bytes:
         """Return the bytes of the output."""
         record = self._replace(
+            obstacle=self.obstacle or (NETWORK if self.uses_network else ""),
             node_files=tuple([file._replace(name=portable_name(file.name)) for file in self.node_files]),
             of_imports=tuple(map(portable_name, self.of_imports)),
         )

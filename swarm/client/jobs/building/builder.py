@@ -133,6 +133,7 @@ class JobBuilder:
         run_count: how many tasks were added that are not mere data.
         level: the highest feature level that a task of those parts needs.
         nodes: in the job of a graph, the task of each node added so far.
+        aliases: in the graph of an expression, the nodes of each task and of each function's name.
         fan_outs: all tasks of those nodes that have several.
         tolerated: the tasks whose failures the next ones take as inputs.
         environment: of tasks that name none; see `TaskOptions`.
@@ -176,6 +177,7 @@ class JobBuilder:
         self.parts_taken, self.part_tasks = 0, PART_TASKS_MAX
         self.run_count = self.level = 0
         self.nodes: Final[dict[Hashable, int]] = {}
+        self.aliases: Mapping[Hashable, Sequence[Hashable]] = {}
         self.fan_outs: Final[dict[Hashable, list[int]]] = {}
         self.tolerated: set[int] = set()
         self.environment, self.brings_foreign = b"", False
@@ -505,7 +507,7 @@ class JobBuilder:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         outer, self._extend = self._extend, None
         try:
-            for inner in inner_tasks(task, [self._owner, *self._older]):
+            for inner in inner_tasks(task, self._is_at_hand):
                 batch = {} if batch is None else batch
                 _ = self._add_built(inner, (), batch)
             self._extend = extend
@@ -623,7 +625,7 @@ class JobBuilder:
                 (reference.work, reference.position) if isinstance(reference, OutputOf) else (reference, 0)
             )
             future = work.future
-            if future is not None and future.job in self._older:
+            if future is not None and future.job is not self._owner and self._is_at_hand(future.job):
                 return Data(*(future[output] if output else future).fetched())
             if future is None or future.job is not self._owner:
                 future = self._add_needed(work)
@@ -635,6 +637,10 @@ class JobBuilder:
                 return task, self.output_position(task, reference.output)
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
+
+    def _is_at_hand(self, job: FutureSource) -> bool:
+        """Return whether a task of a job need not run again here. Another job's result is brought as data."""
+        return job is self._owner or job in self._older or job.is_of_calls or self._owner.is_of_calls
 
     def _add_needed(self, work: Call | Program) -> Future[Any]:
         """Add a task that is met while another is pickled; raises GraphError if it needs itself."""
@@ -651,7 +657,7 @@ class JobBuilder:
 
     def _source_in_other_job(self, future: Future[Any]) -> tuple[int, int] | Data:
         is_brought = self.brings_foreign or future.job in self._older
-        if future._is_value and not is_brought:
+        if (future._is_value or self._is_at_hand(future.job)) and not is_brought:
             if future not in self._values:  # else each task that takes it would hash it
                 self._values[future] = Data(*future.fetched(), origin=object())
             return self._values[future]
@@ -1142,7 +1148,7 @@ class JobBuilder:
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None
     ) -> Future[Any]:
         future = task.future
-        if future is not None and (future.job is self._owner or future.job in self._older):
+        if future is not None and self._is_at_hand(future.job):
             return future
         options = task.options
         if self.as_step is not None and (options.environment or options.validation is not None):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from swarm.client.jobs.future_source import FutureSource
@@ -10,7 +11,7 @@ from swarm.client.specs.tasks import Call, OutputOf, Program
 _LOOKED_INTO: Final = (list, tuple, Call, Program, OutputOf)
 
 
-def inner_tasks(task: Call | Program, jobs: list[FutureSource]) -> list[Call | Program]:
+def inner_tasks(task: Call | Program, is_at_hand: Callable[[FutureSource], bool]) -> list[Call | Program]:
     """Return tasks not yet submitted among the arguments of a task, each after its own (no recursion).
 
     Looks into lists and tuples; what lies deeper is found while pickling.
@@ -28,10 +29,15 @@ def inner_tasks(task: Call | Program, jobs: list[FutureSource]) -> list[Call | P
             stack.extend((inner, False) for inner in item if isinstance(inner, _LOOKED_INTO))
         elif isinstance(item, (Call, Program)) and id(item) not in seen:
             seen.add(id(item))
-            if item.future is None or item.future.job not in jobs:
+            if item.future is None or not is_at_hand(item.future.job):
                 stack.append((item, True))
                 stack.extend((inner, False) for inner in arguments_of(item))
     return list(order.values())
+
+
+def asks_for_reuse(task: Call | Program) -> bool:
+    """Return whether the option `reuse` of a task, or of one that is submitted with it, allows reuse."""
+    return any([work.options.reuse_s > 0 for work in (task, *inner_tasks(task, lambda _job: True))])
 
 
 def arguments_of(task: Call | Program) -> list[object]:

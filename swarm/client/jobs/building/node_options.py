@@ -24,7 +24,7 @@ _FORMS: Final = {
 _OF_OTHER_NODES: Final = ("args", "kwargs", "env", "outputs", "slices", *QUORUM_OPTIONS)
 _DISPENSABLE: Final = (
     *("cpus", "memory", "disk", "resources", "retries", "crash_retries", "replicas", "speculative"),
-    *("expected_s", "expected_bytes", "prefer", "outputs", "slices"),
+    *("expected_s", "expected_bytes", "prefer", "outputs", "slices", "reuse"),
 )
 """A task that succeeds without one of these has the same result."""
 

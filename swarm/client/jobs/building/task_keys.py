@@ -52,10 +52,14 @@ class TaskKeys:
 
     Attributes:
         by_task: the key of each task that was added.
+        of_runs: in a graph, those of the tasks that run.
+        has_reusable: whether the option `reuse` of one of these asks for an earlier result.
     """
 
     def __init__(self, job: Sources, is_graph: bool) -> None:
         self.by_task: Final[list[bytes]] = []
+        self.of_runs: Final[list[bytes]] = []
+        self.has_reusable = False
         self._job: Final = job
         self._is_graph: Final = is_graph
         self._settings: Final[list[bytes]] = []  # of a graph: each key, followed by what it leaves out
@@ -98,6 +102,8 @@ class TaskKeys:
             return self.numbered(digest + settings)
         key = self.numbered(task.name.encode())[:LABEL_SIZE] + digest[:LABEL_SIZE]
         self._settings.append(key + settings)
+        self.of_runs.append(key)
+        self.has_reusable |= task.options.reuse_s > 0
         return key
 
     def of_workspace(self, version: Manifest, is_step: bool) -> bytes:

@@ -33,6 +33,7 @@ from swarm.exec.runtime.reuse.recording import record_of
 from swarm.exec.runtime.reuse.script_environment import package_version
 from swarm.exec.runtime.watcher.call_observer import shared_byte
 from swarm.exec.runtime.workspace.open_files import has_ip_socket
+from swarm.exec.runtime.workspace.outside_effects import USES_NETWORK
 from swarm.serialization.caching.fingerprint import script_objects
 from swarm.trees.layout import is_within
 from swarm.wire.facts import RECORD_BYTES_MAX
@@ -95,6 +96,7 @@ class CallRecords:
         """Run a task and return its outputs as they travel; the first one has the record."""
         self._attempt = attempt
         self._uses.clear()
+        current.has_connected = False
         try:
             outputs = work()
         finally:
@@ -174,15 +176,20 @@ class CallRecords:
         observed = self._calls.take_call(self._path, search)
         assert observed is not None, "the first record began with this object"
         trace, self.seen, begun = observed
-        if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
+        effect = trace.effect
+        if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own, with the first effect
             trace = attempt.trace
+            effect = (trace.effect == USES_NETWORK and effect) or trace.effect
         if not is_import:  # the script's values replace what an import has computed
             attempt.trace = trace
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
         are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files
-        if trace.effect or (own.written and are_writes_effects):
+        if current.has_connected:
+            own = own._replace(obstacle="they submit tasks")
+        elif effect not in ("", USES_NETWORK) or (own.written and are_writes_effects):
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
+        own = own._replace(uses_network=own.uses_network or effect == USES_NETWORK)
         installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
         if not own.obstacle and needs_client(self._tree, self.seen.missed):
@@ -305,6 +312,7 @@ def _without(own: TaskRecord, names: set[str]) -> TaskRecord:
     """Return what a record says about all other names."""
     return own._replace(
         obstacle="",
+        uses_network=False,
         read=tuple(set(own.read) - names),
         versions={name: own.versions[name] for name in own.versions.keys() - names},
         digests={name: own.digests[name] for name in own.digests.keys() - names},
@@ -343,5 +351,6 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         imported=tuple(sorted({*earlier.imported, *own.imported})),
         loads_code=earlier.loads_code or own.loads_code,
         asked=own.asked,
+        uses_network=earlier.uses_network or own.uses_network,
         of_imports=tuple(sorted({*earlier.of_imports, *own.of_imports} - data)),
     )

@@ -43,7 +43,7 @@ def record_of(
     def inside(names: Iterable[str]) -> tuple[str, ...]:
         return tuple(sorted([layout.own_name(name) for name in names if name[0] != "/"]))
 
-    obstacle = "they use the network" * seen.uses_network
+    obstacle = ""
     if not (trace.is_complete and seen.is_complete) or trace.unknown_calls:
         obstacle = "their node could not observe all that they did"
     versions = {layout.own_name(name): one for name, one in seen.versions.items()}
@@ -79,6 +79,7 @@ def record_of(
         tuple(sorted([*programs_of(trace, search), *files])),
         uses_packages(trace),
         {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
+        uses_network=seen.uses_network,
     )
 
 

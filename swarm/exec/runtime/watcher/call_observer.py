@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 from typing import Final, final
 
-from swarm.exec.runtime.workspace.outside_effects import effect_of, uses_only_scratch
+from swarm.exec.runtime.workspace.outside_effects import USES_NETWORK, effect_of, uses_only_scratch
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import Request
 
@@ -27,6 +27,7 @@ class CallObserver:
         self.activity: Final = activity
         self._node_home = node_home
         self._effect = ""
+        self._uses_network = False
         self._temporary: set[str] = set()
         paths.records_all, activity[0] = True, False
 
@@ -38,13 +39,17 @@ class CallObserver:
         if self._effect or is_harmless or (request and request.given.startswith("/proc/self/")):
             return
         effect = effect_of(request, self._node_home)
-        if effect and not uses_only_scratch(request, self._node_home, self._temporary):
+        if effect == USES_NETWORK:  # a user may allow that, and it must not hide another effect
+            self._uses_network = True
+        elif effect and not uses_only_scratch(request, self._node_home, self._temporary):
             self._effect = effect
 
     def effect(self) -> str:
         """Return in words how it has first reached beyond that folder; "" if all that is undone."""
         left = [path for path in self._temporary if os.path.lexists(path)]
-        return self._effect or (f"it leaves {left[0]!r}" if left else "")
+        if self._effect or left:
+            return self._effect or f"it leaves {left[0]!r}"
+        return USES_NETWORK if self._uses_network else ""
 
 
 def shared_byte(path: Path) -> mmap.mmap:

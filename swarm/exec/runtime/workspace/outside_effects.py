@@ -14,6 +14,7 @@ from swarm.workspace.opens import NETWORK, OPEN, REMOVE, RUN, SIGNAL, TRACE, UNK
 from swarm.workspace.paths import real_path
 from swarm.workspace.tracing import termux
 
+USES_NETWORK: Final = "it uses the network"
 _HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
 """A task has no terminal, but shells try to open it."""
 _OF_ONE_RUN: Final = re.compile(
@@ -37,7 +38,7 @@ def effect_of(request: Request | None, home: Path) -> str:
     with contextlib.suppress(OSError):
         if _stays_inside((request.action == NETWORK and request.new_socket()) or request, home):
             return ""
-    others = {NETWORK: "it uses the network", SIGNAL: "it sends a signal to another process"}
+    others = {NETWORK: USES_NETWORK, SIGNAL: "it sends a signal to another process"}
     return others.get(request.action, f"it uses {request.given!r}")
 
 
