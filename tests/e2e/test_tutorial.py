@@ -4,6 +4,7 @@ import os
 import re
 import shlex
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ pytestmark = pytest.mark.gate
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 PDB_INPUT = re.compile(r"^\(Pdb\) (.*\n)", re.MULTILINE)
 JOB_ID = re.compile(r"^swarm: job (\w+) is submitted", re.MULTILINE)
+NIGHT_IN_S = 15
 
 
 class Reader:
@@ -60,10 +62,16 @@ class Reader:
         (self.folder / name).write_text(source.replace(removed, added))
 
 
-def has_finished(node, job):
-    return any(row["job"] == job and row["state"] == "done" for row in node.ask("jobs"))
+def has_run(node, schedule):
+    return any(row["name"].startswith(f"{schedule} 2") and row["state"] == "done" for row in node.ask("jobs"))
 
 
+def in_a_moment():
+    """Return a cron expression that stands for the night: in a moment, and then every minute."""
+    return time.strftime("%S * * * * *", time.gmtime(time.time() + NIGHT_IN_S))
+
+
+@pytest.mark.timeout(600)
 def test_the_tutorial(host):
     pytest.importorskip("pandas")
     reader = Reader(host)
@@ -78,21 +86,25 @@ def test_the_tutorial(host):
         else:
             assert COMMAND.match(text), f"a block that this test does not run:\n{text}"
             for _, line, shown in COMMAND.findall(text):
-                reader.type(line, shown)
+                reader.type(line.replace("30 2 * * *", in_a_moment()), shown)
                 if line == "swarm stop":
-                    wait_for(lambda: has_finished(attic, reader.job), 60.0, "the end of the night's job")
+                    wait_for(lambda: has_run(attic, "sales"), 240.0, "the end of the night's job")
     assert reader.failed == ["swarm submit --reuse sales.py", f"swarm debug {JOB}"]
     assert (reader.folder / "sales/revenue-2026-05.csv").exists()
 
 
 def test_the_edit_of_the_readme(host):
+    pytest.importorskip("pandas")
     reader = Reader(host)
-    graph = (ROOT / "examples/dag.py").read_text(encoding="utf-8")
-    (reader.folder / "dag.py").write_text(graph.replace("10_000", "1_000").replace("sleep(1)", "sleep(0)"))
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    (block,) = [text for _, text in BLOCK.findall(readme) if "--reuse" in text]
-    reader.type("swarm submit dag.py", "7837 primes")
+    script = Path(shutil.copy(ROOT / "examples/sales.py", reader.folder))
+    blocks = BLOCK.findall((ROOT / "README.md").read_text(encoding="utf-8"))
+    assert dict(blocks)["python"] in script.read_text()
+    (block,) = [text for _, text in blocks if "--reuse" in text]
     for _, line, shown in COMMAND.findall(block):
         reader.type(line, shown)
-    assert "9592 primes" in reader.outputs[-1]
+    assert (reader.folder / "sales/report.csv").read_text().split() == [
+        "product,revenue",
+        "tea,35018.0",
+        "cocoa,17161.0",
+    ]
     assert reader.failed == []
