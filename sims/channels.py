@@ -11,6 +11,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any, Final, final
 
+from sims.channel_invariants import check_endpoint, check_switch
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster
 from swarm.channels.endpoint import DELIVERED, ENDED, FORGOTTEN_BITS, START_SHIFT, Endpoint
@@ -186,7 +187,7 @@ class ChannelWorld:
         party.core.set_links([node], self.cluster.engine.now)
 
     def _step_switch(self, index: int) -> None:
-        self._switch(index).check_invariants()
+        check_switch(self._switch(index))
         for frame in self.cluster.take_client_frames(index, SWITCH_SESSION):
             self._route(index, SWITCH_SESSION, frame)
 
@@ -217,7 +218,7 @@ class ChannelWorld:
 
     def _take_outputs(self, party: Party) -> None:
         core = party.core
-        core.check_invariants()
+        check_endpoint(core)
         while core.questions:
             self._locate(party, core.questions.pop())
         for _, header, data in core.sends:

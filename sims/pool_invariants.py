@@ -1,5 +1,7 @@
 """Asserts the invariants that `swarm.pools.core.scheduler` numbers."""
 
+# ruff: noqa: SLF001 - an audit reads the whole state
+
 from __future__ import annotations
 
 from collections import defaultdict
@@ -14,7 +16,8 @@ def check_scheduler(scheduler: Scheduler) -> None:
     unmatched = [piece for pieces in scheduler.unmatched.values() for piece in pieces]
     check_calls(scheduler.backlog, shelved + unmatched, scheduler.open_count)
     check_batches(scheduler.backlog)
-    scheduler.check_invariants()
+    if scheduler.is_serial and any(piece.check is None for piece in scheduler.backlog.local):
+        assert scheduler._is_recalled or scheduler._must_recall, "I6"
 
 
 def check_calls(backlog: Backlog, others: list[Piece], open_count: int) -> None:

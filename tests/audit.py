@@ -3,18 +3,49 @@
 from __future__ import annotations
 
 from swarm.node import Node
+from swarm.node.relays import FORWARDS_MAX, USED_MAX, Relays
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.replication.record_replicas import Custody
+from tests.election_audit import check_election
+from tests.gossip_audit import check_gossip
+from tests.records_audit import check_records
 from tests.worker_audit import check_worker
 
 
 def check_node(node: Node) -> None:
     """Audit every part of a node."""
-    node.check_invariants()
+    check_gossip(node.gossip)
+    check_election(node.election)
+    check_records(node.records)
+    check_relays(node.relays)
+    assert not node.scheduler.is_leading or node.election.is_leader(), "N2: orders without leadership"
     check_worker(node.exec)
     check_scheduler(node.scheduler)
+
+
+def check_relays(relays: Relays) -> None:
+    """Audit; raises AssertionError with the number of the broken invariant."""
+    for peer, detour in relays.detours.items():
+        assert relays._me not in (peer, detour.via), "W2: a relay to itself"
+        assert detour.via != peer, "W2: a relay to itself"
+    for target, origin in relays._forwards:
+        assert target not in (relays._me, origin), "W2: a relay to itself"
+    assert len(relays._forwards) <= FORWARDS_MAX, "W3: forwards are bounded"
+    assert len(relays._used) <= USED_MAX, "W3: what relays were given is bounded"
+
+
+def check_custody(custody: Custody) -> None:
+    """Audit C1 and C2."""
+    jobs = custody.term.jobs
+    for job_id, told in custody._told.items():
+        for node in told:
+            assert job_id in jobs, "C1: somebody is told of a job that is not here"
+            assert node in jobs[job_id].records, "C1: who is told is no keeper"
+    for job_id in custody._withheld:
+        assert jobs[job_id].verdict, "C2: an end is withheld before there is one"
 
 
 def check_scheduler(scheduler: Scheduler) -> None:
@@ -26,7 +57,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
         return
     for job in scheduler.jobs.values():
         check_job(job)
-    scheduler.custody.check_invariants()
+    check_custody(scheduler.custody)
     for node, worker in workers.items():
         assert worker.loose_count == len(worker.loose()), "K2: loose attempts are miscounted"
         taken = dict.fromkeys(worker.taken, 0.0)

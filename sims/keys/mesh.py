@@ -13,6 +13,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import Final, TypeAlias
 
+from sims.keys.invariants import check_keyring
 from swarm.core.ids import Address, NodeId
 from swarm.core.rng import Rng
 from swarm.gossip.keyring.config import KeyringConfig
@@ -131,7 +132,7 @@ class Host:
                     self.mesh.exchange(self, effect)
                 else:
                     self.mesh.beacon(self, effect)
-            self.ring.check_invariants()
+            check_keyring(self.ring)
 
     def _use(self, effect: UseKeys) -> None:
         assert effect.primary == effect.opening[0]

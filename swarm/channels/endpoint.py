@@ -68,7 +68,7 @@ RESTARTED: Final = 3
 Send: TypeAlias = tuple[NodeId, bytes, Bytes]
 """The node to hand a frame to, its header, and the rest."""
 
-_TIMER_PEER: Final = 1
+TIMER_PEER: Final = 1
 _EVERY_RUN: Final = -1
 
 
@@ -302,15 +302,8 @@ class Endpoint:
         """Return when `handle_deadline` is wanted next, `math.inf` for never."""
         return self._timers.next_deadline()
 
-    def check_invariants(self) -> None:
-        """Audit; raises AssertionError with the number of the broken invariant."""
-        for peer in self.peers.values():
-            assert self._timers.is_set(_TIMER_PEER, peer.pid), "every peer has its timer"
-            for stream in peer.outgoing:
-                assert stream.acknowledged <= stream.sent <= stream.reached <= stream.end, "C3: offsets"
-
     def _set_timer(self, peer: Peer, due: float) -> None:
-        self._timers.set(_TIMER_PEER, peer.pid, due)
+        self._timers.set(TIMER_PEER, peer.pid, due)
 
     def _look(self, peer: Peer, now: float) -> None:
         is_doubted = not peer.is_present or peer.silent_since < math.inf

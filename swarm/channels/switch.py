@@ -71,10 +71,6 @@ class Switch:
             del self._sessions[pid]
         return pid
 
-    def check_invariants(self) -> None:
-        """Audit; raises AssertionError with the number of the broken invariant."""
-        assert self._pids == {session: pid for pid, session in self._sessions.items()}, "S1: tables differ"
-
     def _attach(self, session: int, pid: bytes) -> None:
         self.detach(session)
         self.detach(self._sessions.get(pid, NOWHERE))

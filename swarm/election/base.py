@@ -6,6 +6,16 @@ configuration. A mesh uses one of them for good.
 Here stands what does not depend on who decides: what a node hears of ballots and beats, whom it trusts and
 for how long, its timers, how it stands (pre-votes, then votes), what it tells of the leader. The methods that
 are left open say who is asked, what goes into packets, and what a leader does from its election to its end.
+
+Invariants, which the tests audit under these numbers:
+
+I1  The fence is never below the promise.
+I2  Exactly a leader has beaten; its ballot is its own, at its fence and promised.
+I3  Exactly candidates have a round; a pre-candidate stands above its fence, a candidate at it, promised.
+I4  A round counts at least the own vote and at most one vote of each voter.
+I5  Nobody trusts a beat of its own ballot, or of no ballot; who leads or stands for real trusts nobody.
+I6  The leader last told is the leader.
+I7  Each role has exactly its timers, and trust has an end.
 """
 
 from __future__ import annotations
@@ -21,7 +31,6 @@ from swarm.core.rng import Rng
 from swarm.election import packets
 from swarm.election.ballots import is_ballot, next_ballot
 from swarm.election.config import ElectionConfig
-from swarm.election.invariants import check_leading, check_standing, check_timers, check_trust
 from swarm.election.news import leadership_ended
 from swarm.election.roles import Role
 from swarm.election.seat import Seat
@@ -240,15 +249,6 @@ class ElectionBase(ABC):
     def statistics(self) -> dict[str, int]:
         """Return a copy of the counters."""
         return self._counters.copy()
-
-    def check_invariants(self) -> None:
-        """Audit the whole state; raises AssertionError naming the broken invariant."""
-        role = self._seat.role
-        check_leading(self._node_id, role, self._fence, self._seat.own_beat())
-        check_standing(self._node_id, role, self._fence, self._seat.vote_round)
-        check_trust(self._node_id, role, self._fence, self._watch)
-        assert self._told_leader == self.leader(), "I6: the leader last told is the leader"
-        check_timers(role, self._timers, self._watch, self._seat.may_stand())
 
     # What only one of them needs
 

@@ -22,7 +22,7 @@ differ between nodes: then two may lead for a moment, under two ballots, until t
 
 Roles and their changes: `swarm.election.roles`. Timers: ELECTION (follower in the council), ROUND and
 RESEND (candidates), BEAT (leader), LEASE (whoever trusts a leader). Invariants I1..I7:
-`swarm.election.invariants`.
+`swarm.election.base`.
 
 Sources: Lamport, "The Part-Time Parliament" (1998): ballots, durable promises. Ongaro, "Consensus: Bridging
 Theory and Practice" (2014): randomised timeouts §3.4, leadership transfer §3.10, check-quorum §6.2,

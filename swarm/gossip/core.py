@@ -12,7 +12,7 @@ Timers: the probe period and the ends of each probe and relay; the spreading of 
 one per suspicion; own facts that wait; the hello schedule; the reconnection; the goodbye; the forgetting of
 the long dead.
 
-Invariants (`invariants` checks them under the same numbers):
+Invariants (the tests audit them under the same numbers):
 
 - I1 Our own entry is alive, at an incarnation that only rises and only by us, until we leave.
 - I2 Nobody dead or left is alive again without a higher incarnation; descriptions are never from the future.
@@ -38,7 +38,6 @@ from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId, is_address, short
 from swarm.core.node_names import long_name, need_long_names
 from swarm.core.rng import Rng
-from swarm.gossip import invariants
 from swarm.gossip.anti_entropy import AntiEntropy
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.context import (
@@ -343,17 +342,6 @@ class Gossip:
     def pace(self) -> float:
         """Return by what factor congestion stretches intervals and timeouts; 1 in a healthy mesh."""
         return self._membership.awareness.congestion.pace
-
-    def check_invariants(self) -> None:
-        """Audit the whole state.
-
-        Raises:
-            AssertionError: an invariant of the module's docstring does not hold; names its number.
-        """
-        is_running, has_news = self._is_running(), self._changes.is_waiting()
-        invariants.check(
-            self._context, self._membership, self._detector, self._discovery, is_running, has_news
-        )
 
     # Inside
 

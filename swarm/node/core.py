@@ -993,12 +993,3 @@ class Node:
             "gateway": dict(self.gateway.counts),
             "exec": self.exec.statistics(),
         }
-
-    def check_invariants(self) -> None:
-        """Audit all but the scheduler; raises AssertionError with the number of the broken invariant."""
-        self.gossip.check_invariants()
-        self.election.check_invariants()
-        self.records.check_invariants()
-        self.relays.check_invariants()
-        self.exec.check_invariants()
-        assert not self.scheduler.is_leading or self.election.is_leader(), "N2: orders without leadership"

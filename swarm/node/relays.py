@@ -208,16 +208,6 @@ class Relays:
         if (not detour.via or detour.used_at == -math.inf) and now < detour.direct_at:
             detour.via = relay
 
-    def check_invariants(self) -> None:
-        """Audit; raises AssertionError with the number of the broken invariant."""
-        for peer, detour in self.detours.items():
-            assert self._me not in (peer, detour.via), "W2: a relay to itself"
-            assert detour.via != peer, "W2: a relay to itself"
-        for target, origin in self._forwards:
-            assert target not in (self._me, origin), "W2: a relay to itself"
-        assert len(self._forwards) <= FORWARDS_MAX, "W3: forwards are bounded"
-        assert len(self._used) <= USED_MAX, "W3: what relays were given is bounded"
-
     def _forget_used(self, now: float) -> None:
         for pair in list(self._used):
             if self._used[pair] + REMEMBERED_S <= now:

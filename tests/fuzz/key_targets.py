@@ -10,6 +10,7 @@ from typing import Any
 
 import trio
 
+from sims.keys.invariants import check_keyring
 from swarm.core.errors import DecodeError, RemoteProtocolError
 from swarm.core.ids import Address
 from swarm.core.rng import Rng
@@ -59,7 +60,7 @@ def _prepare_ring() -> Act:
             for effect in ring.take_effects():
                 if isinstance(effect, KeepRing):
                     assert _ring(ME, effect.blob).damage == "", "what is kept can be read again"
-            ring.check_invariants()
+            check_keyring(ring)
         assert ring.rows()
 
     return act
@@ -87,11 +88,11 @@ def _restored(blob: bytes) -> None:
     """Start from what a home keeps, whatever wrote it, and go on with it."""
     unpack_ring_untrusted(blob, _name_of)
     ring = _ring(ME, blob)
-    ring.check_invariants()
+    check_keyring(ring)
     ring.handle_deadline(60.0)
     for again in _blobs(ring):
         assert _ring(ME, again).damage == "", "what is kept can be read again"
-    ring.check_invariants()
+    check_keyring(ring)
 
 
 def _ledger(row: bytes) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any
 
+from sims.channel_invariants import check_endpoint, check_switch
 from sims.mesh.observer import CLIENT, MESSAGE, PACKET
 from swarm.channels.endpoint import Endpoint
 from swarm.channels.switch import Switch
@@ -109,8 +110,8 @@ def _endpoint() -> Act:
                 switch.route(1, frame)
             endpoint.receive(frame, now)
             endpoint.handle_deadline(now)
-        endpoint.check_invariants()
-        switch.check_invariants()
+        check_endpoint(endpoint)
+        check_switch(switch)
 
     return act
 

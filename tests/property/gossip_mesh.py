@@ -12,6 +12,7 @@ from swarm.core.rng import Rng
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.core import Gossip
 from swarm.wire.codec import Body, pack, unpack_untrusted
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import met_before
 
 PACKET_MAX_BYTES = 1200
@@ -181,7 +182,7 @@ class GossipMesh:
     def check(self) -> None:
         """Audit every core."""
         for host in self.hosts:
-            host.gossip.check_invariants()
+            check_gossip(host.gossip)
 
     # Network
 

@@ -20,6 +20,7 @@ from swarm.election.base import ElectionBase
 from swarm.election.config import ElectionConfig
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import ACK, PING, VOTE_REPLY, VOTE_REQUEST
+from tests.election_audit import check_election
 
 VIEW_INTERVAL_S: Final = 0.25
 PROBE_INTERVAL_S: Final = 1.0
@@ -268,7 +269,7 @@ class MeshBase(ABC, Generic[NodeT]):
     def _perform(self, node: NodeT) -> None:
         election = node.election
         assert election is not None
-        election.check_invariants()
+        check_election(election)
         for effect in election.take_effects():
             if node.effects_until_crash == 0:
                 self.crash(node.index)

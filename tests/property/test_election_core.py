@@ -17,6 +17,7 @@ from swarm.election.council import Candidate
 from swarm.election.votes import VoteRound
 from swarm.wire.codec import Stamp, pack
 from tests.effort import examples
+from tests.election_audit import check_election
 from tests.shortcuts import choose_council
 
 NODES = [bytes([number]) * 16 for number in range(1, 7)]
@@ -71,7 +72,7 @@ class Machine:
     def apply(self, step: tuple[object, ...]) -> None:
         name, *arguments = step
         getattr(self, f"do_{name}")(*arguments)
-        self.core.check_invariants()
+        check_election(self.core)
         self.audit()
 
     def do_packet(self, sender: NodeId, kind: int, body: list[object]) -> None:
@@ -110,7 +111,7 @@ class Machine:
         while self.core.next_deadline() <= end:
             self.now = max(self.now, self.core.next_deadline())
             self.core.handle_deadline(self.now)
-            self.core.check_invariants()
+            check_election(self.core)
             self.audit()
         self.now = end
 

@@ -15,6 +15,7 @@ from swarm.gossip.config import GossipConfig
 from swarm.gossip.core import Gossip
 from swarm.gossip.fact_changes import FactChanges, change_interval_s, settled
 from swarm.wire.codec import pack
+from tests.gossip_audit import check_gossip
 from tests.property.gossip_mesh import started_mesh
 
 BANDS = (("load", 0.5, 0.0), ("free", 0.0, 0.25))
@@ -68,7 +69,7 @@ def test_changes_are_bounded_and_the_last_one_is_told_in_the_end(
         now += pause_s
         run_until(core, now)
         core.update_facts(facts, now)
-        core.check_invariants()
+        check_gossip(core)
         wanted = facts
     raised = incarnation(core) - 5
     assert raised <= CONFIG.fact_changes_burst + now / CONFIG.fact_interval_s + 1e-6
@@ -76,7 +77,7 @@ def test_changes_are_bounded_and_the_last_one_is_told_in_the_end(
     told = own_facts(core)
     assert settled(told, wanted, BANDS) == told, "what is told is what is, but for numbers within their bands"
     assert set(told) == set(wanted)
-    core.check_invariants()
+    check_gossip(core)
 
 
 @given(facts_now, facts_now)
@@ -130,7 +131,7 @@ def test_numbers_alone_have_patience_and_leave_room_for_what_is_urgent(
         assert incarnation(core) - before <= now / began
     core.update_facts({"load": 50.0, "charging": False}, now)
     assert own_facts(core) == {"load": 50.0, "charging": False}, "an unplugged charger waits for no number"
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_change_that_is_told_brings_the_numbers_up_to_date() -> None:
@@ -181,7 +182,7 @@ def test_facts_that_cannot_be_told_change_nothing() -> None:
     with pytest.raises(ConfigError, match="neither a scalar"):
         core.update_facts({"deep": {"er": 1}}, 1.0)
     assert incarnation(core) == 5
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_what_must_not_wait_is_told_at_once_and_nothing_older_after_it() -> None:
@@ -189,7 +190,7 @@ def test_what_must_not_wait_is_told_at_once_and_nothing_older_after_it() -> None
     for index in range(10):
         core.update_facts({"services": [str(index)]}, 1.0)
     core.set_facts({"draining": True}, 1.0)
-    core.check_invariants()
+    check_gossip(core)
     run_until(core, 100.0, 1.0)
     assert own_facts(core) == {"draining": True}
 
@@ -199,9 +200,9 @@ def test_who_leaves_tells_nothing_more() -> None:
     for index in range(10):
         core.update_facts({"services": [str(index)]}, 1.0)
     core.leave(1.0)
-    core.check_invariants()
+    check_gossip(core)
     core.update_facts({"services": []}, 1.1)
-    core.check_invariants()
+    check_gossip(core)
     assert incarnation(core) == 9
 
 

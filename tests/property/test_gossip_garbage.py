@@ -12,6 +12,7 @@ from swarm.gossip.core import Gossip
 from swarm.wire.codec import pack
 from swarm.wire.messages import HELLO, PUSH_PULL
 from tests.effort import examples
+from tests.gossip_audit import check_gossip
 
 OWN = b"o" * 16
 IDS = [OWN, b"1" * 16, b"2" * 16, b"3" * 16]
@@ -95,7 +96,7 @@ def test_garbage_never_raises(
             core.set_facts({"cores": pause_s}, now)
         while core.next_deadline() <= now:
             core.handle_deadline(now)
-        core.check_invariants()
+        check_gossip(core)
         for effect in core.take_effects():
             pack([len(repr(effect))])
     own = core.member(OWN)

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from sims.keys.invariants import check_keyring
 from sims.keys.mesh import FOUNDING, KeyringMesh, fingerprint_of
 from swarm.core.errors import LocalProtocolError
 from swarm.gossip.keyring.config import KNOWN_COUNT_MAX, KeyringConfig
@@ -331,7 +332,7 @@ def test_garbage_is_refused_and_counted() -> None:
 def test_no_bytes_raise(payload: bytes) -> None:
     mesh = KeyringMesh(2)
     mesh.hosts[0].ring.receive_untrusted(mesh.hosts[1].node_id, OLD, payload, mesh.now)
-    mesh.hosts[0].ring.check_invariants()
+    check_keyring(mesh.hosts[0].ring)
 
 
 FAULTS = st.lists(

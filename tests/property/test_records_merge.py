@@ -26,6 +26,7 @@ from swarm.wire.messages import (
     RECORD_WANT,
     TASK_INTENTS,
 )
+from tests.records_audit import check_records
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, failed, output_of
 
 BLOBS = [bag(number + 1).to_wire() for number in range(3)]
@@ -76,7 +77,7 @@ def records(*batches: list[tuple[int, list[object]]]) -> JobRecords:
     for batch in batches:
         for kind, body in batch:
             core.receive_message(ONE, kind, body, 0.0)
-    core.check_invariants()
+    check_records(core)
     assert core.counts["malformed"] == 0
     return core
 

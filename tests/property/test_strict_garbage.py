@@ -14,6 +14,7 @@ from swarm.election.voters.config import StrictConfig
 from swarm.election.voters.configuration import Configuration
 from swarm.election.voters.ledger import Ledger, pack_ledger, unpack_ledger_untrusted
 from swarm.wire.codec import Stamp
+from tests.election_audit import check_election
 
 A, B, C, D = [bytes([number]) * 16 for number in range(1, 5)]
 MARK = b"m" * 8
@@ -50,10 +51,10 @@ def test_bodies_of_any_kind_are_counted_and_dropped_or_understood(
         stamp = Stamp(sender, ballot, beat)
         election.on_stamp(stamp, now)
         election.receive_packet(stamp, kind, body, ("x", 1), now)
-        election.check_invariants()
+        check_election(election)
         if election.next_deadline() <= now:
             election.handle_deadline(now)
-        election.check_invariants()
+        check_election(election)
         election.take_effects()
 
 

@@ -7,6 +7,7 @@ from sims.cluster import simple_cluster
 from sims.lab.statistics import mean_interval
 from sims.mesh.settings import NodeSettings
 from swarm.core.errors import SwarmError
+from tests.audit import check_node
 from tests.worker_audit import check_worker
 
 
@@ -23,7 +24,7 @@ def test_shared_tables_choose_the_councils_that_whole_ones_do():
         assert cluster.is_converged()
         fittest = sorted(host.node_id for host in cluster.hosts if host.node)[:5]
         for node in cluster.running():
-            node.check_invariants()
+            check_node(node)
             check_worker(node.exec)
             assert sorted(member for member, _ in node.roster.council()) == fittest
         digests.add(cluster.trace.digest())

@@ -27,7 +27,13 @@ under another ballot, release the holds for the one who leads no more. A voter t
 in its answers, and is removed before it goes (`is_needed`).
 
 Roles and their changes: `swarm.election.roles`; timers as in `swarm.election.core`, but that a leader's LEASE
-is its own. Invariants: `swarm.election.invariants` and `swarm.election.strict.invariants`.
+is its own. To the invariants of `swarm.election.base` come:
+
+I1  The fence is never below the ballot of the configuration.
+I2  A leader's ballot is that of its configuration.
+I7  Exactly trust and leadership have an end.
+I8  Who leads or stands is a voter of its configuration, with its own ledger.
+I9  Who leads has the configuration of its office on disk.
 
 Sources: Ongaro's thesis (2014), §3.10, §4, §6.4.1, §9.6; Schultz, Dardik, Tripakis (2021); Gray and Cheriton,
 "Leases" (1989); etcd-io/raft (check-quorum, pre-vote, one change at a time).
@@ -48,7 +54,6 @@ from swarm.election.config import ElectionConfig
 from swarm.election.counters import new_strict_counters
 from swarm.election.roles import Role
 from swarm.election.strict import packets as strict_packets
-from swarm.election.strict.invariants import check_ends, check_office
 from swarm.election.strict.voter import StrictVoter
 from swarm.election.timeouts import TIMER_BEAT, TIMER_LEASE
 from swarm.election.voters.config import StrictConfig
@@ -184,12 +189,6 @@ class StrictElection(ElectionBase):
         counters = super().statistics()
         counters["configuration"] = self._ledger.configuration.version
         return counters
-
-    def check_invariants(self) -> None:
-        """Audit the whole state; raises AssertionError "I<n>: ..." which invariant is broken."""
-        super().check_invariants()
-        check_office(self._seat.role, self._ledger, self._seat.office)
-        check_ends(self._timers, self._watch, self._seat.office)
 
     # Votes
 

@@ -303,11 +303,6 @@ class Keyring:
         """Return the order of each key, the oldest first."""
         return self._ring.orders()
 
-    def check_invariants(self) -> None:
-        """Assert the invariants at the head of this module; for tests and the simulator."""
-        self._ring.check_invariants(self.is_settled)
-        assert self._is_safe(self._ring.newest()), "invariant 5: the newest key shuts out the removed"
-
     # Trust
 
     def _may_meet(self, peer: NodeId, via: bytes) -> bool:

@@ -132,19 +132,3 @@ class Ring:
     def orders(self) -> list[KeyOrder]:
         """Return the order of each key, the oldest first."""
         return [key.order() for key in self.keys]
-
-    def check_invariants(self, is_settled: bool) -> None:
-        """Assert what `swarm.gossip.keyring.core` promises of a ring."""
-        names = [key.fingerprint for key in self.keys]
-        assert 1 <= len(names) <= KEY_COUNT_MAX, "invariant 1: a ring has 1 to 3 keys"
-        assert len(dict.fromkeys(names)) == len(names), "invariant 1: keys of a ring differ"
-        assert self.primary in names, "invariant 1: the primary is in the ring"
-        orders = self.orders()
-        assert orders == sorted(orders), "invariant 2: keys stand in their order"
-        assert self.primary not in self.ages_s, "invariant 2: the primary is open"
-        assert names[-1] not in self.ages_s, "invariant 2: the newest key is open"
-        for name in self.ages_s:
-            assert name in names, "invariant 2: what returns is in the ring"
-        if is_settled:
-            assert self.has_switched(), "invariant 4: the primary of a settled ring is the newest"
-            assert len(self.ages_s) == len(names) - 1, "invariant 4: a settled ring has one open key"

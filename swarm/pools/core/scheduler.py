@@ -438,11 +438,6 @@ class Scheduler:
         while self._take_back(now):
             self._fill_local(now)
 
-    def check_invariants(self) -> None:
-        """Raise AssertionError unless the state agrees with I6; `sims.pool_invariants` checks I1 to I3."""
-        if self.is_serial and any([one.check is None for one in self.backlog.local]):
-            assert self._is_recalled or self._must_recall, "I6"
-
     # Records
 
     def on_matched(

@@ -14,7 +14,7 @@ pulls what it lacks (`swarm.scheduler.records.pulls`). So a job survives its sub
 
 *Trimming.* What a checkpoint of a session replaces is dropped (`swarm.scheduler.replication.trimming`).
 
-Invariants, checked by :meth:`JobRecords.check_invariants`:
+Invariants, which the tests audit:
 
 R1 An acceptance is announced only when this node has the part (its `Persist` came before).
 R2 A part once held never changes its bytes.
@@ -525,22 +525,6 @@ class JobRecords:
         news = self._news.copy()
         self._news.clear()
         return news
-
-    def check_invariants(self) -> None:
-        """Audit R1 to R4."""
-        self.acceptances.check_invariants(self._me)
-        own = [one for one in self._effects if isinstance(one, PartAccepted) and one.job not in self._tombs]
-        for accepted in own:
-            record, number = self._records.get(accepted.job), accepted.number
-            assert record is not None, "R1: accepted a part of an unknown job"
-            assert number in record.parts or not record.needs_part(number), (
-                "R1: accepted a part that is not held"
-            )
-        for job in self._tombs:
-            assert job not in self._records, "R3: a forgotten job has facts"
-        held = sum([one.memory_bytes() + one.log.memory_bytes() for one in self._records.values()])
-        counted = self.budget.part_bytes + self.budget.fact_bytes + self.budget.log_bytes
-        assert held == counted, f"R4: {held} bytes are counted as {counted}"
 
     def _tell_leader(self, job: JobId, number: int, asked: list[NodeId], now: float) -> None:
         leader = self._leader

@@ -192,14 +192,6 @@ class Acceptances:
         """Return whether a part waits for its keepers."""
         return len(self._open) > 0
 
-    def check_invariants(self, me: NodeId) -> None:
-        """Audit R1: what is announced has an own copy, what is open is found by its request."""
-        for accepted in [one for one in self._effects if isinstance(one, PartAccepted)]:
-            assert me in accepted.holders, "R1: accepted without an own copy"
-        for key, acceptance in self._open.items():
-            assert key == (acceptance.job, acceptance.part), "R1: an acceptance under another key"
-            assert self._requests.get(acceptance.request) is acceptance, "R1: an acceptance lost its request"
-
     def _ask(self, acceptance: Acceptance, now: float) -> None:
         having = acceptance.waiting + acceptance.confirmed
         copies = self._config.replicas

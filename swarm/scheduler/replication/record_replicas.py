@@ -11,7 +11,7 @@ back, and takes a bounded rate. A copy made twice, by two leaders, does no harm:
 An end is *withheld* from everybody until the keepers have confirmed that it, and all that came before
 it, is on their disks. Keepers that do not answer are waited for once only, unless there are no others.
 
-Invariants, checked by :meth:`Custody.check_invariants`:
+Invariants, which the tests audit:
 
 C1 Who is told is a keeper.
 C2 A job whose end is withheld has a verdict.
@@ -476,16 +476,6 @@ class Custody(Part):
     def next_deadline(self) -> float:
         """Return when :meth:`handle_deadline` is wanted next."""
         return self._timers.next_deadline()
-
-    def check_invariants(self) -> None:
-        """Audit C1 and C2."""
-        jobs = self.term.jobs
-        for job_id, told in self._told.items():
-            for node in told:
-                assert job_id in jobs, "C1: somebody is told of a job that is not here"
-                assert node in jobs[job_id].records, "C1: who is told is no keeper"
-        for job_id in self._withheld:
-            assert jobs[job_id].verdict, "C2: an end is withheld before there is one"
 
 
 def _newest(holding: Holding) -> int:

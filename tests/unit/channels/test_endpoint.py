@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from sims.channel_invariants import check_endpoint
 from swarm.channels.endpoint import (
     DELIVERED,
     ENDED,
@@ -56,7 +57,7 @@ class Wire:
                 pass
 
     def _carry(self, session, end):
-        end.check_invariants()
+        check_endpoint(end)
         for event in end.events:
             if event.kind == DELIVERED and self.is_reading:
                 end.consume(event.peer, event.port, event.size)

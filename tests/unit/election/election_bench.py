@@ -10,6 +10,7 @@ from swarm.election.core import Election
 from swarm.election.roles import Role
 from swarm.wire.codec import Stamp
 from swarm.wire.messages import BEAT, BEAT_REPLY, VOTE_REPLY, VOTE_REQUEST
+from tests.election_audit import check_election
 
 A, B, C, D, E = [bytes([number]) * 16 for number in range(1, 6)]
 COUNCIL = [(A, ("a", 1)), (B, ("b", 1)), (C, ("c", 1))]
@@ -39,7 +40,7 @@ class Bench:
         while self.core.next_deadline() <= end:
             self.now = max(self.now, self.core.next_deadline())
             self.core.handle_deadline(self.now)
-            self.core.check_invariants()
+            check_election(self.core)
         self.now = end
 
     def run_until_due(self) -> None:
@@ -48,25 +49,25 @@ class Bench:
 
     def receive(self, sender: NodeId, kind: int, body: list[object]) -> None:
         self.core.receive_packet(Stamp(sender, NO_BALLOT, 0), kind, body, address_of(sender), self.now)
-        self.core.check_invariants()
+        check_election(self.core)
 
     def beat(self, sender: NodeId, ballot: Ballot, beat: int, *, is_answer_wanted: bool = True) -> None:
         """Let `sender` beat."""
         self.stamp(sender, ballot, beat)
         stamp = Stamp(sender, ballot, beat)
         self.core.receive_packet(stamp, BEAT, [is_answer_wanted], address_of(sender), self.now)
-        self.core.check_invariants()
+        check_election(self.core)
 
     def answer(self, sender: NodeId, ballot: Ballot, beat: int) -> None:
         """Let `sender` answer a beat, with its fence and what it knows of that ballot's beat."""
         self.stamp(sender, ballot, beat)
         stamp = Stamp(sender, ballot, beat)
         self.core.receive_packet(stamp, BEAT_REPLY, [], address_of(sender), self.now)
-        self.core.check_invariants()
+        check_election(self.core)
 
     def stamp(self, sender: NodeId, ballot: Ballot, beat: int) -> None:
         self.core.on_stamp(Stamp(sender, ballot, beat), self.now)
-        self.core.check_invariants()
+        check_election(self.core)
 
     def take(self) -> list[Effect]:
         return self.core.take_effects()

@@ -12,6 +12,7 @@ from swarm.election.news import leadership_ended
 from swarm.election.roles import Role
 from swarm.wire.codec import Stamp, pack
 from swarm.wire.messages import BEAT, BEAT_REPLY, PING, STAND, VOTE_REPLY, VOTE_REQUEST
+from tests.election_audit import check_election
 from tests.unit.election.election_bench import (
     CONFIG,
     COUNCIL,
@@ -176,7 +177,7 @@ def test_a_council_that_changed_during_the_vote_counts_at_once() -> None:
 def test_resigning_asks_the_fittest_to_stand() -> None:
     bench = leader()
     bench.core.resign(bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     stand, notify, told = bench.take()
     assert stand == Packet(("b", 1), STAND, [1, A])
     assert isinstance(notify, Notify)
@@ -242,7 +243,7 @@ def test_waking_drops_leadership_and_gives_fresh_waits() -> None:
     bench = leader()
     bench.now += 600.0
     bench.core.wake(bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     assert not bench.core.is_leader()
     assert LeaderChanged((1, A), NO_NODE) in bench.take()
     assert bench.core.next_deadline() >= bench.now + CONFIG.election_timeout_s
@@ -261,7 +262,7 @@ def test_waking_ends_a_candidacy() -> None:
     bench = candidate()
     bench.now += 600.0
     bench.core.wake(bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     assert bench.core.role() is Role.FOLLOWER
 
 

@@ -15,6 +15,7 @@ from swarm.gossip.table.rumours import ALIVE, DEAD, LEFT, SUSPECT, make_alive, m
 from swarm.gossip.table.suspicion import suspicion_min_s
 from swarm.wire import messages
 from swarm.wire.codec import pack
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import (
     CONFIG,
     DIGEST,
@@ -63,7 +64,7 @@ def test_silence_brings_helpers_a_stream_probe_and_then_suspicion() -> None:
     assert member is not None
     assert member.since == now
     assert core.alive_ids() == sorted([OWN, ONE, TWO])
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_stream_answer_saves_a_silent_member() -> None:
@@ -119,7 +120,7 @@ def test_a_helper_forwards_an_answer_or_tells_of_silence() -> None:
     core.handle_deadline(1.0 + CONFIG.nack_after_s)
     nacks = packets(core.take_effects(), messages.NACK)
     assert [(packet.destination, packet.body[0]) for packet in nacks] == [(PLACE_ONE, 78)]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_member_without_addresses_is_probed_through_helpers() -> None:
@@ -132,7 +133,7 @@ def test_a_member_without_addresses_is_probed_through_helpers() -> None:
     assert sorted(packet.destination for packet in asked) == [PLACE_ONE, PLACE_TWO]
     assert [packet.body[2:4] for packet in asked] == [list(EVERYWHERE)] * 2
     assert all(packet.body[1] != ghost for packet in packets(done, messages.PING))
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_helper_that_is_the_target_answers_for_itself() -> None:
@@ -156,7 +157,7 @@ def test_an_answer_that_comes_after_the_nack_is_forwarded_once() -> None:
             core.receive_packet(sender, messages.ACK, [ping.body[0], core_digest(core), []], place, 2.0)
         forwarded = packets(core.take_effects(), messages.ACK)
         assert [(one.destination, one.body[0]) for one in forwarded] == [(PLACE_ONE, n) for n in expected]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def answer_through_a_helper(core, delay_s):
@@ -210,7 +211,7 @@ def test_relays_are_bounded() -> None:
         core.receive_packet(ONE, messages.PING_REQ, [sequence, TWO, "h", 1, []], PLACE_ONE, 1.0)
     assert core.statistics()["relays"] == 3
     assert core.statistics()["relays_refused"] == 2
-    core.check_invariants()
+    check_gossip(core)
 
 
 def fall_silent(core: Gossip, until: float) -> tuple[float, int]:
@@ -239,7 +240,7 @@ def test_a_refused_peer_that_stays_silent_is_dead_at_once(first: str, second: st
     assert now == pytest.approx(1.0 + CONFIG.confirm_timeout_s)
     assert pings == CONFIG.confirm_ping_count
     assert core.alive_ids() == sorted([OWN, TWO])
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_refused_packet_and_silence_are_enough() -> None:
@@ -270,7 +271,7 @@ def test_a_closed_stream_and_lost_pings_make_a_suspect_at_most() -> None:
     now, _ = fall_silent(core, 10.0)
     assert states(core)[ONE] == "suspect"
     assert now > 1.0 + CONFIG.confirm_timeout_s
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_the_answer_on_its_stream_ends_the_doubt() -> None:
@@ -339,7 +340,7 @@ def test_an_accusation_is_refuted_at_once_and_to_the_accuser(state: int) -> None
     assert rumours_in(answer[0]) == [(ALIVE, OWN, 6)]
     assert core.statistics()["incarnation"] == 6
     assert core.statistics()["awareness"] == 1
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_an_old_accusation_is_answered_without_a_new_incarnation() -> None:
@@ -433,7 +434,7 @@ def test_whoever_tells_of_a_death_in_its_table_is_an_accuser_too() -> None:
         core.receive_message(teller, messages.PUSH_PULL, [number + 1, True, [verdict]], 1.1)
     assert suspicion_of(core, ONE).accusers == [others[0], TWO, others[1]]
     assert suspicion_of(core, ONE).deadline() == pytest.approx(1.1 + suspicion_min_s(CONFIG, 9))
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_probe_over_the_stream_is_answered() -> None:
@@ -504,7 +505,7 @@ def test_exchanges_that_bring_something_new_go_on_without_waiting_longer() -> No
     gaps = [after - before for before, after in pairwise(started_at)]
     assert len(gaps) >= 10
     assert max(gaps) < 2 * CONFIG.push_pull_interval_s
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_the_table_is_bounded_and_the_long_dead_make_room() -> None:
@@ -518,7 +519,7 @@ def test_the_table_is_bounded_and_the_long_dead_make_room() -> None:
     core.receive_packet(ONE, messages.RUMOURS, [[verdict, fourth]], PLACE_ONE, 1.1)
     assert states(core) == {ONE: "alive", b"3" * 16: "alive", b"4" * 16: "alive"}
     assert core.statistics()["members_evicted"] == 1
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_rumours_of_one_sender_are_bounded() -> None:

@@ -16,6 +16,7 @@ from swarm.gossip.core import Gossip
 from swarm.gossip.table.rumours import DEAD, LEFT, make_verdict
 from swarm.wire import messages
 from swarm.wire.codec import pack
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import (
     CONFIG,
     DIGEST,
@@ -52,7 +53,7 @@ def test_a_start_says_who_we_are_and_persists_it() -> None:
     assert [packet.body[5] for packet in greetings] == [False, True]
     assert core.alive_ids() == [OWN]
     assert core.addresses_of(OWN) == [HERE]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_the_burst_repeats_and_then_calms_down() -> None:
@@ -222,7 +223,7 @@ def test_new_facts_and_addresses_raise_the_incarnation() -> None:
     with pytest.raises(ConfigError):
         core.set_facts({"cores": None}, 1.0)
     assert core.statistics()["incarnation"] == 7
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_leaving_says_goodbye_and_ends() -> None:
@@ -245,7 +246,7 @@ def test_leaving_says_goodbye_and_ends() -> None:
     core.receive_packet(ONE, messages.RUMOURS, [[verdict]], PLACE_ONE, 9.0)
     core.receive_message(ONE, messages.PUSH_PULL, [1, False, []], 9.0)
     assert core.take_effects() == []
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_leaving_alone_ends_at_once() -> None:
@@ -284,7 +285,7 @@ def test_who_left_is_greeted_once_this_node_has_moved() -> None:
     core.handle_deadline(3600.0)
     greeted = [packet.destination for packet in packets(core.take_effects(), messages.HELLO)]
     assert greeted == [EVERYWHERE, PLACE_ONE]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_only_some_of_many_that_left_are_greeted_after_a_move() -> None:
@@ -297,7 +298,7 @@ def test_only_some_of_many_that_left_are_greeted_after_a_move() -> None:
         )
     core.set_addresses([("10.9.0.8", 7117)], 2.0)
     assert core._discovery.unanswered_contacts() == [("10.0.1.2", 7117), ("10.0.1.3", 7117)]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_the_long_gone_are_forgotten() -> None:
@@ -311,7 +312,7 @@ def test_the_long_gone_are_forgotten() -> None:
     while core.next_deadline() < 2500.0:
         core.handle_deadline(core.next_deadline())
     assert states(core) == {}
-    core.check_invariants()
+    check_gossip(core)
 
 
 # Time
@@ -327,7 +328,7 @@ def test_a_gap_gives_everybody_a_fresh_period() -> None:
     core.wake(now + 700.0)
     core.handle_deadline(now + 700.0)
     assert states(core) == {ONE: "suspect", TWO: "alive"}
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_time_that_falls_is_a_bug_of_the_driver() -> None:

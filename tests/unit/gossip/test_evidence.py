@@ -14,6 +14,7 @@ from swarm.gossip.probe import SPARED_COUNT_MAX
 from swarm.gossip.table.rumours import SUSPECT, make_verdict
 from swarm.gossip.table.suspicion import EVIDENCE_ROUNDS_MAX
 from swarm.wire import messages
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import (
     CONFIG,
     DIGEST,
@@ -88,7 +89,7 @@ def test_a_suspect_that_is_heard_gets_another_round(config: GossipConfig, state:
     pass_until(core, first, ONE)
     assert states(core)[ONE] == state
     assert core.statistics().get("verdicts_put_off", 0) == (1 if state == "suspect" else 0)
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_suspect_that_is_not_heard_again_dies_a_round_later() -> None:
@@ -135,7 +136,7 @@ def test_no_more_confirmations_are_wanted_than_members_remain_to_confirm() -> No
     # Nobody but TWO is left to confirm, and ids[0] is confirmed already.
     assert suspicion_of(core, ids[0]).deadline() == pytest.approx(1.0 + 2.0, abs=0.01)
     assert suspicion_of(core, ids[1]).deadline() == pytest.approx(1.0 + 12.0, abs=0.01)
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_lone_survivor_decides_alone() -> None:
@@ -166,7 +167,7 @@ def test_recordings_of_a_member_that_is_gone_put_its_death_off_for_a_bounded_tim
         assert now < 300.0
     assert core.statistics()["accusations_spared"] == SPARED_COUNT_MAX
     assert core.statistics()["verdicts_put_off"] == EVIDENCE_ROUNDS_MAX
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_after_an_answer_lost_ones_are_forgiven_again() -> None:
@@ -209,7 +210,7 @@ def test_whoever_answers_at_a_members_address_proves_that_its_process_is_gone() 
     be_silent_until(core, now + 0.01 + CONFIG.confirm_timeout_s)
     assert states(core)[ONE] == "dead"
     assert states(core)[other] == "alive"
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_member_that_moved_survives_a_newcomer_at_its_old_address() -> None:

@@ -13,6 +13,7 @@ from swarm.gossip.table.remembered import places_in_turn
 from swarm.gossip.table.rumours import DEAD, LEFT, SUSPECT, make_verdict
 from swarm.wire import messages
 from swarm.wire.codec import pack
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import (
     DIGEST,
     HERE,
@@ -61,7 +62,7 @@ def test_rumours_about_the_living_end_when_everybody_has_our_digest() -> None:
     ping(core, ONE, core_digest(core), 0.3)
     assert queued(core) == [THREE], "a suspicion is in no digest"
     assert core.statistics()["settlements"] == 1
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_one_that_differs_begins_the_count_anew() -> None:
@@ -126,7 +127,7 @@ def test_only_as_many_addresses_are_kept_on_disk_as_a_start_asks() -> None:
         assert remembered(core) == heir, "one that died may come back there, until somebody needs its place"
     core.receive_packet(ONE, messages.RUMOURS, [[alive(ONE, 2, PLACE_ONE)]], PLACE_ONE, 2.0)
     assert remembered(core) == [("erased", TWO), ("kept", ONE)]
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_who_left_is_asked_at_later_starts_long_after_the_table_forgot_it() -> None:
@@ -140,7 +141,7 @@ def test_who_left_is_asked_at_later_starts_long_after_the_table_forgot_it() -> N
     for node_id, place in ((TWO, PLACE_TWO), (THREE, PLACE_THREE)):
         hello(core, node_id, place, later)
     assert remembered(core) == [("kept", TWO), ("erased", ONE), ("kept", THREE)], "somebody needs its place"
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_places_of_earlier_lives_are_given_to_those_who_are_there() -> None:
@@ -199,7 +200,7 @@ def test_a_packet_from_where_a_member_says_it_is_changes_nothing() -> None:
     core.receive_packet(ONE, messages.PING, [8, b"o" * 16, DIGEST, []], ("10.0.0.2", 9999), 0.2)
     assert entry.sources == (), "from another port, which is not proven"
     assert packets(core.take_effects(), messages.ACK)
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_source_is_believed_when_an_answer_to_a_new_question_comes_from_it() -> None:
@@ -220,7 +221,7 @@ def test_a_source_is_believed_when_an_answer_to_a_new_question_comes_from_it() -
     assert core.addresses_of(ONE) == [("172.16.0.9", 7117), PLACE_ONE]
     core.receive_packet(ONE, messages.ACK, answer, ("172.16.0.10", 1), 0.6)
     assert core.addresses_of(ONE) == [("172.16.0.9", 7117), PLACE_ONE], "each question is answered once"
-    core.check_invariants()
+    check_gossip(core)
 
 
 def answer_challenges(core: Gossip, node_id: bytes, now: float) -> int:
@@ -246,7 +247,7 @@ def test_a_member_heard_from_several_addresses_in_turn_is_asked_once_at_each() -
             asked[-1] += answer_challenges(core, ONE, now)
     assert asked == [3, 1, 0, 0, 0], "where it says that it is need not be proven before something else was"
     assert core.addresses_of(ONE)[0] == PLACE_ONE
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_of_several_proven_addresses_the_one_that_answered_last_comes_first() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from swarm.core.ids import Address, NodeId
 from swarm.gossip.core import Gossip
 from swarm.wire import messages
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import (
     DIGEST,
     ONE,
@@ -57,7 +58,7 @@ def test_datagrams_follow_a_member_to_another_port_and_streams_do_not() -> None:
         now = max(now, core.next_deadline())
         core.handle_deadline(now)
     assert pings[0].destination == ("10.0.0.9", 53211)
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_what_a_translator_refuses_is_no_proof_of_death() -> None:
@@ -102,7 +103,7 @@ def test_a_member_that_listens_at_another_port_is_followed_where_it_was_heard() 
         TWO, messages.RUMOURS, [[alive(ONE, 2, (PLACE_ONE[0], 7120))]], ("10.0.0.3", 7117), 0.2
     )
     assert core.place_of(ONE) == ("127.0.0.1", 7120)
-    core.check_invariants()
+    check_gossip(core)
 
 
 def test_a_neighbour_with_the_private_address_of_a_member_elsewhere_proves_no_death() -> None:

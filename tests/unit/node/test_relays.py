@@ -37,6 +37,7 @@ from swarm.wire.messages import (
     RETRACTED,
     VOTE_REQUEST,
 )
+from tests.audit import check_relays
 from tests.unit.gossip.gossip_builder import alive
 from tests.unit.node.test_core import BALLOT, NodeEnv, order
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO
@@ -135,7 +136,7 @@ def test_recent_losses_are_told_however_many_pairs_were_used_before() -> None:
     assert relays.way(ONE, REMEMBERED_S) == TWO
     relays.on_relayed(b"4" * 16, THREE, REMEMBERED_S)
     assert relays.way(b"4" * 16, REMEMBERED_S) == THREE
-    relays.check_invariants()
+    check_relays(relays)
     assert lost(relays, TWO, REMEMBERED_S + 1.0) == [TWO, ONE]
 
 
@@ -235,7 +236,7 @@ def test_another_run_of_a_process_is_reached_directly() -> None:
     assert relays.way(ONE, 0.1) == TWO
     relays.on_instance(ONE, b"second")
     assert relays.way(ONE, 0.2) == ONE
-    relays.check_invariants()
+    check_relays(relays)
 
 
 def test_relays_known_to_work_come_first() -> None:
@@ -266,7 +267,7 @@ def test_what_is_kept_of_others_is_bounded() -> None:
     relays = Relays(ME)
     for number in range(FORWARDS_MAX + 10):
         assert relays.pass_on(number.to_bytes(16, "big"), TWO, 0.0)
-    relays.check_invariants()
+    check_relays(relays)
     assert len(relays.take_origins(TWO)) == FORWARDS_MAX
 
 
@@ -303,7 +304,7 @@ def test_whatever_happens_nobody_is_a_relay_to_itself(steps: list[tuple[int, int
                 relays.pass_on(peer, other, now)
             else:
                 assert relays.way(peer, now) != nodes[0]
-        relays.check_invariants()
+        check_relays(relays)
 
 
 # In a node

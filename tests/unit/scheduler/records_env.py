@@ -10,6 +10,7 @@ from swarm.scheduler.records.replica_selection import Keeper
 from swarm.scheduler.records.write_path import PartAccepted, PartRefused
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart
+from tests.records_audit import check_records
 from tests.unit.scheduler.scheduler_builder import (
     JOB,
     ME,
@@ -42,7 +43,7 @@ class RecordsEnv:
     def accept(self, blob_part: JobPart = PART, *, job=JOB, number=0, total=1, may_run_first=False) -> str:
         """Return why the part is refused, "" when it is not."""
         self.core.accept(1, job, number, total, blob_part.to_wire(), blob_part, self.now, may_run_first)
-        self.core.check_invariants()
+        check_records(self.core)
         self._gather()
         refused = [one for one in self._outbox if isinstance(one, PartRefused)]
         self._outbox = [one for one in self._outbox if one not in refused]
@@ -50,7 +51,7 @@ class RecordsEnv:
 
     def receive(self, kind: int, body: list[object], sender: NodeId = ONE) -> None:
         self.core.receive_message(sender, kind, body, self.now)
-        self.core.check_invariants()
+        check_records(self.core)
 
     def take(self) -> list[Effect]:
         self._gather()

@@ -43,6 +43,7 @@ from swarm.wire.messages import (
 )
 from swarm.wire.orders import Assignment, assignment_untrusted
 from tests.audit import check_scheduler
+from tests.records_audit import check_records
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, failure_of, output_of
 
 CONFIG = SchedulerConfig(replicas=1)
@@ -132,7 +133,7 @@ class SchedulerEnv:
         else:
             raise AssertionError("the scheduler does not come to rest")
         check_scheduler(self.core)
-        self.records.check_invariants()
+        check_records(self.records)
 
     def _keep(self, effect: Effect) -> None:
         if isinstance(effect, Message):

@@ -24,6 +24,7 @@ from swarm.election.voters.ledger import (
 )
 from swarm.wire.codec import Stamp
 from swarm.wire.messages import BEAT, BEAT_REPLY, STAND, VOTE_REPLY, VOTE_REQUEST
+from tests.election_audit import check_election
 
 A, B, C, D = [bytes([number]) * 16 for number in range(1, 5)]
 MARK = b"m" * 8
@@ -55,7 +56,7 @@ class StrictBench:
         address: Address = dict(PLACES)[sender]
         self.core.on_stamp(stamp, self.now)
         self.core.receive_packet(stamp, kind, body, address, self.now)
-        self.core.check_invariants()
+        check_election(self.core)
 
     def take(self) -> list[Effect]:
         effects = self.core.take_effects()
@@ -71,7 +72,7 @@ class StrictBench:
         while self.core.next_deadline() <= until:
             self.now = max(self.now, self.core.next_deadline())
             self.core.handle_deadline(self.now)
-            self.core.check_invariants()
+            check_election(self.core)
         self.now = until
 
 
@@ -277,7 +278,7 @@ def test_who_is_no_voter_any_more_ends_the_round_that_it_began_as_one() -> None:
     late = Stamp(B, (1, B), 5)
     bench.core.on_stamp(late, bench.now)
     bench.core.receive_packet(late, BEAT, beat_body(False, without, True), ("b", 1), bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     assert bench.core.role() is Role.FOLLOWER
     request = take_ask(A, asked[0])[0]
     for who in (B, C):
@@ -362,7 +363,7 @@ def test_a_leader_that_wakes_leads_no_more() -> None:
 def test_a_leader_that_hears_a_higher_beat_of_its_own_leads_no_more() -> None:
     bench = leader()
     bench.core.on_stamp(Stamp(D, (2, A), 9), bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     assert not bench.core.is_leader()
     assert leadership_ended((2, A), "beat_clashed") in bench.take()
     assert bench.core.statistics()["beats_clashed"] == 1
@@ -414,7 +415,7 @@ def test_a_strained_leader_asks_only_who_is_fitter_and_leads_no_more_at_once() -
     assert bench.core.is_leader()
     bench.core.on_council([PLACES[1], PLACES[0], PLACES[2]], bench.now)
     assert bench.core.hand_over(bench.now)
-    bench.core.check_invariants()
+    check_election(bench.core)
     assert bench.take() == [
         Packet(("b", 1), STAND, [2, A]),
         leadership_ended((2, A), "handed_over"),

@@ -11,6 +11,7 @@ from swarm.gossip.core import Gossip
 from swarm.gossip.table.rumours import make_alive, unpack_rumour_untrusted
 from swarm.wire import messages
 from swarm.wire.codec import pack
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import CONFIG, HERE, ONE, OWN, PLACE_ONE, PLACE_TWO, core_digest
 
 
@@ -33,7 +34,7 @@ def claim(incarnation: int, facts: dict[str, object]) -> bytes:
 def hear(core: Gossip, rumour: bytes, now: float) -> list[Effect]:
     core.receive_packet(ONE, messages.RUMOURS, [[rumour]], PLACE_ONE, now)
     effects = core.take_effects()
-    core.check_invariants()
+    check_gossip(core)
     return effects
 
 
@@ -81,7 +82,7 @@ def test_who_yields_leaves_the_last_word_to_the_other_and_is_silent() -> None:
     younger.leave(101.0)
     younger.set_facts(LATE, 102.0)
     assert [effect for effect in younger.take_effects() if isinstance(effect, Packet)] == []
-    younger.check_invariants()
+    check_gossip(younger)
 
 
 def test_who_yields_keeps_the_place_of_the_other_for_its_next_life() -> None:
@@ -148,7 +149,7 @@ def test_who_holds_the_words_of_a_copy_that_is_gone_notices() -> None:
         core = node({})
         words = make_alive(ONE, 5, "one", [place], {"instance": instance}).packed
         core.receive_packet(ONE, messages.RUMOURS, [[words]], place, 1.0)
-        core.check_invariants()
+        check_gossip(core)
         holders.append(core)
     first, second = [core_digest(core) for core in holders]
     assert first != second

@@ -13,6 +13,7 @@ from swarm.gossip.table.interning import Interner
 from swarm.gossip.table.members import MemberTable
 from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT, Rumour, make_alive
 from swarm.wire.codec import Stamp, pack_frame
+from tests.gossip_audit import check_gossip
 from tests.unit.gossip.gossip_builder import CONFIG, HERE, ONE, OWN, PLACE_TWO, TWO, hello
 
 IDS = [bytes([number]) * 16 for number in range(1, 6)]
@@ -151,4 +152,4 @@ def test_other_settings_share_no_members() -> None:
     same.start([], 0.0)
     hello(same, TWO, PLACE_TWO, 0.0)
     assert same._membership.table.entry(TWO).is_shared
-    same.check_invariants()
+    check_gossip(same)

@@ -9,6 +9,7 @@ from swarm.scheduler.records.budget import MEMORY_MIN, Budget
 from swarm.scheduler.records.job_facts import TABLE_PARTS
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import RECORD_GIVE, RECORD_STORE, RECORD_STORED
+from tests.records_audit import check_records
 from tests.unit.scheduler.records_env import RecordsEnv
 
 MIB = 2**20
@@ -59,7 +60,7 @@ def test_an_oversized_record_stays_on_disk_unread(tmp_path):
         journal, env = Journal(tmp_path / "journal.db", *limit), small_node()
         env.core.restore(journal.open().rows)
         journal.close()
-        env.core.check_invariants()
+        check_records(env.core)
         return [(len(one.parts), one.is_oversized) for one in map(env.core.record, (LARGE, SMALL))]
 
     journal = Journal(tmp_path / "journal.db")
@@ -76,7 +77,7 @@ def test_logs_are_bounded_in_sum_and_the_longest_give_way():
     for job, count in zip([SMALL, *jobs], [3] + [500] * 8, strict=True):
         env.accept(job=job)
         env.core.add_log(job, [[0, 1, 1, at, b"\n", b""] for at in range(count)], 0.0)
-    env.core.check_invariants()
+    check_records(env.core)
     assert env.core.budget.log_bytes <= 4 * MIB // 32
     assert len(env.core.with_log(SMALL, [])) == 3
     assert all(env.core.record(job).log.is_cut for job in jobs)

@@ -10,6 +10,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.replica_selection import Keeper
 from swarm.scheduler.records.write_path import SLOW_DISK_S, Acceptances, PartAccepted
 from swarm.wire.messages import RECORD_STORE
+from tests.records_audit import check_acceptances
 from tests.unit.scheduler.scheduler_builder import JOB, ME
 from tests.unit.scheduler.scheduler_env import NODES
 
@@ -29,11 +30,11 @@ class AcceptanceEnv:
 
     def set_others(self, nodes: list[NodeId]) -> None:
         self.core.on_keepers(keeper(ME), [keeper(node) for node in nodes], self.now)
-        self.core.check_invariants(ME)
+        check_acceptances(self.core, ME)
 
     def begin(self, token: int = 1, part: int = 0, fetch_s: float = 0.0) -> list[NodeId]:
         asked = self.core.begin(token, JOB, part, 1, b"blob", fetch_s, self.now)
-        self.core.check_invariants(ME)
+        check_acceptances(self.core, ME)
         return asked
 
     def take_asked(self) -> list[tuple[NodeId, int]]:
@@ -50,7 +51,7 @@ class AcceptanceEnv:
 
     def answer(self, request: int, node: NodeId, ok: bool = True) -> bool:
         expected = self.core.on_answer(request, JOB, 0, node, ok, self.now)
-        self.core.check_invariants(ME)
+        check_acceptances(self.core, ME)
         return expected
 
     def wait(self, seconds: float) -> None:

@@ -1,23 +1,33 @@
-"""The audit of what both elections have in common, by number; `swarm.election.core` tells the theory.
-
-I1  The fence is never below the promise.
-I2  Exactly a leader has beaten; its ballot is its own, at its fence and promised.
-I3  Exactly candidates have a round; a pre-candidate stands above its fence, a candidate at it, promised.
-I4  A round counts at least the own vote and at most one vote of each voter.
-I5  Nobody trusts a beat of its own ballot, or of no ballot; who leads or stands for real trusts nobody.
-I6  The leader last told is the leader.
-I7  Each role has exactly its timers, and trust has an end.
-"""
+"""The full audit of an election; the numbers are those of `swarm.election.base` and of the strict core."""
 
 from __future__ import annotations
 
+import math
+
 from swarm.core.ids import NO_BALLOT, NodeId
 from swarm.core.timers import Timers
+from swarm.election.base import ElectionBase
 from swarm.election.beats import BeatWatch
 from swarm.election.fence import Fence
 from swarm.election.roles import Role
+from swarm.election.strict.core import StrictElection
 from swarm.election.timeouts import TIMER_BEAT, TIMER_ELECTION, TIMER_LEASE, TIMER_RESEND, TIMER_ROUND
+from swarm.election.voters.leader_lease import Office
+from swarm.election.voters.ledger import Ledger
 from swarm.election.votes import VoteRound
+
+
+def check_election(core: ElectionBase) -> None:
+    """Audit the whole state; raises AssertionError naming the broken invariant."""
+    role = core._seat.role
+    check_leading(core._node_id, role, core._fence, core._seat.own_beat())
+    check_standing(core._node_id, role, core._fence, core._seat.vote_round)
+    check_trust(core._node_id, role, core._fence, core._watch)
+    assert core._told_leader == core.leader(), "I6: the leader last told is the leader"
+    check_timers(role, core._timers, core._watch, core._seat.may_stand())
+    if isinstance(core, StrictElection):
+        check_office(role, core._ledger, core._seat.office)
+        check_ends(core._timers, core._watch, core._seat.office)
 
 
 def check_leading(node_id: NodeId, role: Role, fence: Fence, own_beat: int) -> None:
@@ -66,3 +76,25 @@ def check_timers(role: Role, timers: Timers, watch: BeatWatch, may_stand: bool) 
     assert timers.is_set(TIMER_RESEND, b"") == is_standing, "I7: exactly a round asks again"
     assert timers.is_set(TIMER_BEAT, b"") == (role is Role.LEADER), "I7: exactly a leader beats"
     assert timers.is_set(TIMER_LEASE, b"") or not watch.is_trusted, "I7: trust has an end"
+
+
+def check_office(role: Role, ledger: Ledger, office: Office | None) -> None:
+    """Check I1, I2, I8 and I9; raises AssertionError naming the broken one."""
+    fence = ledger.fence
+    assert fence.ballot >= ledger.configuration.ballot, "I1: the configuration's leader was heard of"
+    if role in (Role.LEADER, Role.PRE_CANDIDATE, Role.CANDIDATE):
+        assert ledger.is_voter(), "I8: who leads or stands votes"
+    if office is not None:
+        assert office.configuration.ballot == fence.ballot, "I2: a leader writes its configuration anew"
+        assert office.configuration.name == ledger.configuration.name, (
+            "I9: a leader's configuration is on disk"
+        )
+
+
+def check_ends(timers: Timers, watch: BeatWatch, office: Office | None) -> None:
+    """Check I7; raises AssertionError naming it."""
+    ends = timers.is_set(TIMER_LEASE, b"")
+    if office is not None:
+        assert ends == (office.ends_at() < math.inf), "I7: a leadership ends with its lease"
+    else:
+        assert ends == watch.is_trusted, "I7: trust has an end, and nothing else has"

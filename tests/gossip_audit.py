@@ -15,36 +15,22 @@ from swarm.gossip.context import (
     Context,
     sequence_subject,
 )
+from swarm.gossip.core import Gossip
 from swarm.gossip.discovery import Discovery
 from swarm.gossip.probe import FailureDetector
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.rumours import ALIVE, LEFT, SUSPECT
 
 
-def check(
-    context: Context,
-    membership: Membership,
-    detector: FailureDetector,
-    discovery: Discovery,
-    is_running: bool,
-    has_news: bool,
-) -> None:
-    """Assert every invariant.
-
-    Args:
-        context, membership, detector, discovery: the parts.
-        is_running: started and not leaving; some invariants are about such nodes only.
-        has_news: facts of our own wait to be told.
-
-    Raises:
-        AssertionError: one does not hold; the message starts with its number.
-    """
+def check_gossip(core: Gossip) -> None:
+    """Audit everything; raises AssertionError that starts with the number of what is broken."""
+    context, membership, detector = core._context, core._membership, core._detector
     _check_self(context, membership)
     _check_members(membership)
     _check_suspicions(context, membership)
-    _check_bounds(context, membership, detector, discovery)
-    assert has_news == context.timers.is_set(FACTS, b""), "I9: facts that wait will be told"
-    if is_running:
+    _check_bounds(context, membership, detector, core._discovery)
+    assert core._changes.is_waiting() == context.timers.is_set(FACTS, b""), "I9: facts that wait will be told"
+    if core._is_running():
         _check_probes(context, membership, detector)
         _check_liveness(context, membership)
 
