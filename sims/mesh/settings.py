@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
+from sims.mesh.config_checks import check_config
 from swarm.core.errors import ConfigError
 from swarm.core.quorums import AVAILABLE
 from swarm.election.config import ElectionConfig
@@ -118,6 +119,8 @@ class NodeSettings:
     is_sharing: bool = True
 
     def __post_init__(self) -> None:
+        for config in (self.gossip, self.election, self.scheduler, self.exec):
+            check_config(config)
         waits = (self.sync_s, self.spawn_s, self.turn_s, self.start_s, self.handshake_s)
         if min(waits) < 0 or not self.flush_s >= FLUSH_MIN_S:
             raise ConfigError(

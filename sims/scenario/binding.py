@@ -14,6 +14,7 @@ from math import isfinite, isinf, isnan
 from numbers import Integral, Real
 from typing import Any, TypeVar
 
+from sims.mesh.config_checks import check_config
 from sims.scenario.source import Source, path_text
 from sims.scenario.toml_lines import Path
 from swarm.core.durations import duration_s
@@ -51,7 +52,8 @@ def bind(kind: type[T], table: Mapping[str, object], path: Path, source: Source,
     if base is not None:
         values = {**{field.name: getattr(base, field.name) for field in fields.values()}, **values}
     try:
-        return kind(**values)
+        bound = kind(**values)
+        check_config(bound)
     except ConfigError as error:
         source.blame(path, list(table), error)
     except TypeError:
@@ -59,6 +61,7 @@ def bind(kind: type[T], table: Mapping[str, object], path: Path, source: Source,
         if not missing:
             raise
         source.refuse(path, f"{path_text(path)} has no {missing[0]}; add `{missing[0]} = ...`")
+    return bound
 
 
 def check_keys(table: Mapping[str, object], known: list[str], path: Path, source: Source) -> None:

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from sims.lab.scheduling.policies import make_policy
 from sims.lab.swim.gossip import gossip_settings
 from sims.lab.user_code import load_name
+from sims.mesh.config_checks import check_config
 from sims.mesh.settings import HostSpec, NodeSettings
 from sims.network import NetworkConfig
 from sims.network.presets import preset
@@ -140,6 +141,8 @@ class Scenario:
     expectations: tuple[Expectation, ...] = ()
 
     def __post_init__(self) -> None:
+        for config in (self.gossip, self.election, self.scheduler, self.exec):
+            check_config(config)
         self._settle_numbers()
         self._check_mesh()
         self._check_time()

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from swarm.core.errors import ConfigError
-
 
 @dataclass(frozen=True, kw_only=True)
 class ElectionConfig:
@@ -71,50 +69,6 @@ class ElectionConfig:
     council_hysteresis_percent: int = 20
     ballot_jump_max: int = 2**20
     members_max: int = 4096
-
-    def __post_init__(self) -> None:
-        positive = [
-            ("beat_interval_s", self.beat_interval_s),
-            ("jitter_s", self.jitter_s),
-            ("vote_resend_s", self.vote_resend_s),
-            ("retry_wait_s", self.retry_wait_s),
-            ("retry_jitter_s", self.retry_jitter_s),
-            ("ballot_jump_max", float(self.ballot_jump_max)),
-            ("members_max", float(self.members_max)),
-        ]
-        for name, value in positive:
-            if not value > 0:
-                raise ConfigError(f"{name} is {value}, it must be above 0")
-        not_negative = [
-            ("rank_step_s", self.rank_step_s),
-            ("start_wait_s", self.start_wait_s),
-            ("alone_wait_s", self.alone_wait_s),
-            ("vote_hold_s", self.vote_hold_s),
-            ("council_grace_s", self.council_grace_s),
-        ]
-        for name, value in not_negative:
-            if not value >= 0:
-                raise ConfigError(f"{name} is {value}, it must not be below 0")
-        if not 1 <= self.council_size <= 64:
-            raise ConfigError(f"council_size is {self.council_size}, it must be 1..64")
-        if not 0 <= self.council_hysteresis_percent <= 1000:
-            raise ConfigError(
-                f"council_hysteresis_percent is {self.council_hysteresis_percent}, it must be 0..1000"
-            )
-        self._check_relations()
-
-    def _check_relations(self) -> None:
-        ordered = [
-            ("trust_s", self.trust_s, "2 * beat_interval_s", 2 * self.beat_interval_s),
-            ("election_timeout_s", self.election_timeout_s, "trust_s", self.trust_s),
-            ("lease_s", self.lease_s, "election_timeout_s", self.election_timeout_s),
-            ("outsider_lease_s", self.outsider_lease_s, "lease_s", self.lease_s),
-            ("candidate_wait_s", self.candidate_wait_s, "vote_hold_s", self.vote_hold_s),
-            ("vote_timeout_s", self.vote_timeout_s, "vote_resend_s", self.vote_resend_s),
-        ]
-        for name, value, least_name, least in ordered:
-            if not value >= least:
-                raise ConfigError(f"{name} is {value}, it must be at least {least_name} = {least:g}")
 
     @classmethod
     def lan(cls) -> ElectionConfig:

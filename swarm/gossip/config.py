@@ -192,78 +192,6 @@ class GossipConfig:
     leave_time_s: float = 0.3
     clock_gap_s: float = 5.0
 
-    def __post_init__(self) -> None:
-        for name in (
-            "probe_interval_s",
-            "spread_interval_s",
-            "nack_after_s",
-            "confirm_timeout_s",
-            "push_pull_interval_s",
-            "leave_time_s",
-            "clock_gap_s",
-            "fact_interval_s",
-            "fact_changes_per_s",
-        ):
-            _check_positive(name, getattr(self, name))
-        if not 0 < self.probe_share <= 1:
-            raise ConfigError(f"probe_share is {self.probe_share}, it must be above 0 and at most 1")
-        _check_order(
-            "probe_timeout", self.probe_timeout_min_s, self.probe_timeout_s, self.probe_timeout_max_s
-        )
-        _check_order("hello_interval", 0.1, self.hello_interval_min_s, self.hello_interval_max_s)
-        _check_order("reconnect_interval", 0.1, self.reconnect_interval_min_s, self.reconnect_interval_max_s)
-        _check_order("push_pull_interval", 0.1, self.push_pull_interval_s, self.push_pull_interval_max_s)
-        _check_least("suspicion_multiplier", self.suspicion_multiplier, 0.5)
-        _check_least("members_max", self.members_max, 2)
-        _check_least("rumour_queue_max", self.rumour_queue_max, 16)
-        _check_least("probes_max", self.probes_max, 2)
-        _check_least("push_pull_size_max_bytes", self.push_pull_size_max_bytes, self.rumour_size_max_bytes)
-        for name in (
-            "suspicion_max_factor",
-            "confirm_ping_count",
-            "awareness_max",
-            "spread_fanout",
-            "contacts_max",
-            "rumours_per_packet_max",
-            "rumours_per_second_max",
-            "addresses_max",
-            "incarnation_jump_max",
-            "incarnation_first_max",
-            "push_pull_burst",
-            "push_pull_replies_per_second",
-            "hello_answers_per_second",
-            "fact_changes_burst",
-            "fact_numbers_intervals",
-        ):
-            _check_least(name, getattr(self, name), 1)
-        for name in (
-            "helper_count",
-            "confirm_interval_min_s",
-            "relays_max",
-            "confirmations_wanted",
-            "extra_prober_count",
-            "group_share",
-            "retransmit_multiplier",
-            "dead_kept_s",
-            "left_kept_s",
-            "hello_redundancy",
-            "hello_answers_wanted",
-            "reconnect_count_max",
-            "reconnect_mesh_count",
-            "reconnect_burst_max",
-            "leave_fanout",
-        ):
-            _check_least(name, getattr(self, name), 0)
-        for fact, absolute, share in self.fact_bands:
-            if absolute < 0 or share < 0:
-                raise ConfigError(f"fact_bands: {fact} has a band of {absolute} and {share}, both are >= 0")
-        if self.facts_size_max_bytes >= self.rumour_size_max_bytes:
-            raise ConfigError("facts_size_max_bytes must be below rumour_size_max_bytes")
-        if self.rumour_size_max_bytes + 100 > self.packet_size_max_bytes:
-            raise ConfigError("packet_size_max_bytes must exceed rumour_size_max_bytes by at least 100")
-        if not self.hello_burst_s or self.hello_burst_s[0] != 0.0:
-            raise ConfigError("hello_burst_s must start with 0")
-
     @staticmethod
     def named(name: str) -> GossipConfig:
         """Return the preset of a name, one of :data:`PRESETS`.
@@ -355,18 +283,3 @@ class GossipConfig:
 
 PRESETS: Final = ("lan", "local", "wan", "phone")
 """Names of the presets: for one network, one host, routed networks, a battery."""
-
-
-def _check_positive(name: str, value: float) -> None:
-    if not 0.001 <= value < 1e9:
-        raise ConfigError(f"{name} is {value}, it must be at least 0.001 seconds")
-
-
-def _check_least(name: str, value: float, least: float) -> None:
-    if not value >= least:
-        raise ConfigError(f"{name} is {value}, it must be at least {least}")
-
-
-def _check_order(name: str, low: float, middle: float, high: float) -> None:
-    if not 0 < low <= middle <= high:
-        raise ConfigError(f"{name}: {low} <= {middle} <= {high} must hold, and all be positive")

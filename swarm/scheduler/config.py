@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from swarm.core.errors import ConfigError
-
 
 @dataclass(frozen=True, kw_only=True)
 class SchedulerConfig:
@@ -120,62 +118,3 @@ class SchedulerConfig:
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
-
-    def __post_init__(self) -> None:
-        counts = (
-            "memory_bytes",
-            "window_tasks_max",
-            "executor_deaths_max",
-            "node_faults_max",
-            "jobs_max",
-            "removals_kept",
-            "name_tombstones_max",
-            "tombstones_max",
-            "quarantine_tasks",
-        )
-        for name in ("replicas", "result_copies", *counts):
-            count = getattr(self, name)
-            if count < 1:
-                raise ConfigError(f"{name} must be at least 1, not {count}")
-        for name in (
-            "record_retry_s",
-            "quarantine_s",
-            "quarantine_max_s",
-            "recopy_delay_s",
-            "recopy_bytes_s",
-            "end_confirm_s",
-            "collect_s",
-            "window_s",
-            "reserve_s",
-            "overhead_s",
-            "bandwidth_bytes_s",
-            "ask_timeout_s",
-            "slice_tasks",
-            "slice_jobs",
-        ):
-            value = getattr(self, name)
-            if not value > 0:
-                raise ConfigError(f"{name} must be more than 0, not {value}")
-        for name in ("archive_s", "results_ttl_s", "session_ttl_s"):
-            value = getattr(self, name)
-            if not value >= 0.1:
-                raise ConfigError(f"{name} must be at least 0.1, not {value}")
-        for name in (
-            "result_wait_s",
-            "keep_s",
-            "default_duration_s",
-            "copy_byte_s",
-            "retry_backoff_s",
-            "ended_bytes_max",
-            "ended_tasks_max",
-            "tombstone_ttl_s",
-            "orphan_s",
-            "output_bytes_max",
-            "unpacked_tasks_max",
-            "checkpoint_bytes",
-            "checkpoint_copy_ratio",
-            "steal_backlog_s",
-        ):
-            value = getattr(self, name)
-            if not value >= 0:
-                raise ConfigError(f"{name} must be at least 0, not {value}")

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from sims.lab.user_code import load_name
+from sims.mesh.config_checks import check_config
 from swarm.core.errors import ConfigError
 from swarm.gossip.config import GossipConfig
 
@@ -101,6 +102,7 @@ def gossip_settings(name: str, folder: str | Path = ".") -> GossipConfig:
         config = getattr(made, "config", None)
         if callable(config):
             made = config()
+        check_config(made)
     except ConfigError as error:
         raise ConfigError(f"gossip settings {name!r}: {error}") from error
     except (Exception, SystemExit) as error:

@@ -62,16 +62,3 @@ class StrictConfig:
             raise ConfigError(f"hold_s is {self.hold_s}, it must be above lease_s and drift: {least_s:g}")
         if not self.replace_after_s > self.hold_s:
             raise ConfigError(f"replace_after_s is {self.replace_after_s}, it must be above hold_s")
-
-    @classmethod
-    def wan(cls) -> StrictConfig:
-        """Return the settings for round trips of up to half a second; with `ElectionConfig.wan`."""
-        return cls(
-            lease_s=5.4,
-            hold_s=7.2,
-            change_pause_s=1.5,
-            promote_after_s=6.0,
-            replace_after_s=30.0,
-            swap_after_s=90.0,
-            leave_wait_s=10.0,
-        )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from swarm.core.errors import ConfigError
 from swarm.wire.executor_frames import PRINTED_SIZE_MAX
 
 
@@ -52,19 +51,3 @@ class ExecConfig:
     printed_bytes_max: int = 1024 * 1024
     ended_count_max: int = 1000
     ended_bytes_max: int = 4 * 1024 * 1024
-
-    def __post_init__(self) -> None:
-        self._check_at_least(1, "script_count_max", "pipeline_max", "attempts_max")
-        self._check_at_least(1, "fetch_count_max", "names_max", "functions_known_max")
-        self._check_at_least(0, "bytes_max", "output_bytes_max", "printed_bytes_max")
-        self._check_at_least(0, "ended_count_max", "ended_bytes_max", "pipeline_task_max_s")
-        if self.executor_idle_s <= 0 or self.pipeline_stall_s <= 0:
-            raise ConfigError("executor_idle_s and pipeline_stall_s are above 0")
-        if not 0 < self.respawn_min_s <= self.respawn_max_s:
-            raise ConfigError("respawn_min_s is above 0 and at most respawn_max_s")
-
-    def _check_at_least(self, least: int, *names: str) -> None:
-        for name in names:
-            value = getattr(self, name)
-            if value < least:
-                raise ConfigError(f"{name} is at least {least}, not {value}")

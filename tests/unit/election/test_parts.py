@@ -6,6 +6,7 @@ import math
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.effects import Effect, Persist
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import NO_BALLOT, NO_NODE
@@ -60,10 +61,12 @@ CONFIG = ElectionConfig()
 )
 def test_a_wrong_setting_is_named(name: str, value: float) -> None:
     with pytest.raises(ConfigError, match=name):
-        ElectionConfig(**{name: value})  # type: ignore[arg-type]  # some are no floats
+        check_config(ElectionConfig(**{name: value}))  # type: ignore[arg-type]  # some are no floats
 
 
 def test_presets_are_valid() -> None:
+    check_config(ElectionConfig.lan())
+    check_config(ElectionConfig.wan())
     assert ElectionConfig.lan() == ElectionConfig()
     assert ElectionConfig.wan().election_timeout_s > ElectionConfig.lan().election_timeout_s
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.errors import ConfigError
 from swarm.gossip.config import GossipConfig
 
@@ -18,6 +19,7 @@ def test_presets_are_valid_and_differ() -> None:
 
 def test_a_helper_has_time_to_tell_that_it_failed() -> None:
     for preset in (GossipConfig.lan(), GossipConfig.local(), GossipConfig.wan(), GossipConfig.phone()):
+        check_config(preset)
         period_s = max(preset.probe_share * preset.probe_interval_s, 2 * preset.probe_timeout_s)
         assert preset.probe_timeout_s + preset.nack_after_s < period_s
 
@@ -49,7 +51,7 @@ def test_a_helper_has_time_to_tell_that_it_failed() -> None:
 )
 def test_nonsense_is_refused(field: str, value: object) -> None:
     with pytest.raises(ConfigError) as caught:
-        replace(GossipConfig(), **{field: value})  # type: ignore[arg-type]  # nonsense
+        check_config(replace(GossipConfig(), **{field: value}))  # type: ignore[arg-type]  # nonsense
     assert field.rsplit("_", 2)[0] in str(caught.value)
 
 

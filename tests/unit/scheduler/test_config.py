@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.errors import ConfigError
 from swarm.scheduler.config import SchedulerConfig
 
@@ -20,4 +21,4 @@ from swarm.scheduler.config import SchedulerConfig
 )
 def test_nonsense_is_refused(field: str, value: float, complaint: str) -> None:
     with pytest.raises(ConfigError, match=f"{field} must be {complaint}"):
-        SchedulerConfig(**{field: value})  # type: ignore[arg-type]  # nonsense
+        check_config(SchedulerConfig(**{field: value}))  # type: ignore[arg-type]  # nonsense

@@ -64,10 +64,6 @@ def test_figures_that_make_no_sense_are_refused(values: dict[str, float]) -> Non
         StrictConfig(**values)  # type: ignore[arg-type]  # some of the figures are whole numbers
 
 
-def test_the_settings_for_wide_networks_are_sound() -> None:
-    assert StrictConfig.wan().hold_s > CONFIG.hold_s
-
-
 # Configurations and ledgers
 
 

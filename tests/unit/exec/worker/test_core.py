@@ -6,6 +6,7 @@ import math
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.effects import DropObject, KillExecutor, Notify, SpawnExecutor
 from swarm.core.errors import ConfigError
 from swarm.exec.worker.config import ExecConfig
@@ -439,7 +440,7 @@ def test_time_does_not_go_back() -> None:
 )
 def test_wrong_settings_are_refused(bad: dict[str, float]) -> None:
     with pytest.raises(ConfigError):
-        ExecConfig(**bad)  # type: ignore[arg-type]  # some are no floats
+        check_config(ExecConfig(**bad))  # type: ignore[arg-type]  # some are no floats
 
 
 def test_an_executor_goes_with_what_its_tasks_left_running_once_it_has_none() -> None:

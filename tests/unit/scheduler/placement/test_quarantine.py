@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.errors import ConfigError
 from swarm.core.ids import NodeId
 from swarm.exec.worker.config import ExecConfig
@@ -226,7 +227,7 @@ def test_failures_of_a_job_that_is_gone_are_forgotten() -> None:
 
 def test_the_bound_is_at_least_one() -> None:
     with pytest.raises(ConfigError, match="quarantine_tasks"):
-        SchedulerConfig(quarantine_tasks=0)
+        check_config(SchedulerConfig(quarantine_tasks=0))
 
 
 def test_a_node_that_blamed_itself_is_probed_by_any_task() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from sims.mesh.config_checks import check_config
 from swarm.core.effects import FetchObject, Message
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import NodeId
@@ -473,4 +474,4 @@ def test_a_wanted_object_has_a_digest(digest: bytes | None) -> None:
 
 def test_a_result_has_at_least_one_copy() -> None:
     with pytest.raises(ConfigError, match="result_copies"):
-        SchedulerConfig(result_copies=0)
+        check_config(SchedulerConfig(result_copies=0))
