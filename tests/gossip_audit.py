@@ -18,6 +18,7 @@ from swarm.gossip.context import (
 from swarm.gossip.core import Gossip
 from swarm.gossip.discovery import Discovery
 from swarm.gossip.probe import FailureDetector
+from swarm.gossip.table.members import DIGEST_SIZE, MemberTable
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.rumours import ALIVE, LEFT, SUSPECT
 
@@ -49,7 +50,7 @@ def _check_members(membership: Membership) -> None:
         assert table.get(entry.node_id) is entry, "I3: an entry lies under its own id"
         assert not entry.is_shared or entry.is_plain(), "I3: a shared entry is its member's own words"
         assert entry.description.incarnation <= entry.incarnation, "I2: a description is not from the future"
-    assert table.digest() == table.computed_digest(), "I3: the digest is that of the living"
+    assert table.digest() == computed_digest(table), "I3: the digest is that of the living"
     listed = sorted(table.living())
     assert table.listed() == listed, "I3: the list is that of the living"
     assert all([table.entry(node_id).is_listed() for node_id in listed]), "I3: only the living are listed"
@@ -97,3 +98,12 @@ def _check_liveness(context: Context, membership: Membership) -> None:
         assert context.timers.is_set(kind, b""), f"I8: timer {kind} goes on for ever"
     if len(membership.queue) > 0 and membership.alive_count() > 1:
         assert context.timers.is_set(SPREAD, b""), "I8: what is queued gets spread"
+
+
+def computed_digest(table: MemberTable) -> bytes:
+    """Return what `digest` should be, from scratch."""
+    value = 0
+    for entry in table.members():
+        if entry.is_listed():
+            value ^= entry.copy().fingerprint()
+    return value.to_bytes(DIGEST_SIZE, "big")

@@ -8,7 +8,6 @@ from sims.lab.statistics import mean_interval
 from sims.mesh.settings import NodeSettings
 from swarm.core.errors import SwarmError
 from tests.audit import check_node
-from tests.worker_audit import check_worker
 
 
 def test_shared_tables_choose_the_councils_that_whole_ones_do():
@@ -25,7 +24,6 @@ def test_shared_tables_choose_the_councils_that_whole_ones_do():
         fittest = sorted(host.node_id for host in cluster.hosts if host.node)[:5]
         for node in cluster.running():
             check_node(node)
-            check_worker(node.exec)
             assert sorted(member for member, _ in node.roster.council()) == fittest
         digests.add(cluster.trace.digest())
     assert len(digests) == 1

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import sys
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -79,15 +80,7 @@ def _imported(path: Path, source: str, package: tuple[str, ...]) -> list[tuple[s
         ) from None
     except (MemoryError, RecursionError):
         raise ConfigError(f"{path} is nested too deeply or too large for Python's parser") from None
-    names: list[tuple[str, ...]] = []
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Import):
-            names += [tuple(alias.name.split(".")) for alias in node.names]
-        elif isinstance(node, ast.ImportFrom) and node.level <= len(package):
-            base = package[: len(package) + 1 - node.level] if node.level else ()
-            module = node.module.split(".") if node.module else []
-            names += [(*base, *module, alias.name) for alias in node.names]
-    return list(dict.fromkeys(names))
+    return list(dict.fromkeys(imported_names(ast.walk(tree), package)))
 
 
 def _sources_of(name: tuple[str, ...], folder: Path) -> list[Path]:
@@ -119,3 +112,14 @@ def _read(path: Path) -> str:
                     f"{path} is not {encoding[:40]!r} text as its coding line says; save it as UTF-8"
                 ) from None
     return decode_text(data, str(path))
+
+
+def imported_names(nodes: Iterable[ast.AST], package: Sequence[str]) -> Iterator[tuple[str, ...]]:
+    """Yield the absolute names, in parts, of what some nodes of a module in `package` import."""
+    for node in nodes:
+        if isinstance(node, ast.Import):
+            yield from [tuple(alias.name.split(".")) for alias in node.names]
+        elif isinstance(node, ast.ImportFrom) and node.level <= len(package):
+            base = package[: len(package) + 1 - node.level] if node.level else ()
+            module = node.module.split(".") if node.module else []
+            yield from [(*base, *module, alias.name) for alias in node.names]

@@ -150,10 +150,6 @@ class CommandSensors:
         self.readings = Readings()
         self.failure_count = 0
 
-    def has_any(self) -> bool:
-        """Return whether there is a command to ask."""
-        return bool(self._found)
-
     async def run(self, is_urgent: Callable[[], bool] = lambda: False) -> None:
         """Ask until cancelled, without long pauses while it is urgent.
 

@@ -5,12 +5,11 @@ Layouts: `swarm.wire.messages`, kinds 20 to 24. Decoders raise only DecodeError.
 
 from __future__ import annotations
 
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from swarm.core.effects import Effect, Packet
 from swarm.core.errors import DecodeError
 from swarm.core.ids import EVERYWHERE, Address, Ballot, NodeId
-from swarm.core.records import Record
 from swarm.election.packets import (
     Vote,
     take_vote_reply,
@@ -36,7 +35,7 @@ _FIELDS_OF_REPLY: Final = 5
 
 
 @final
-class BeatNews(Record):
+class BeatNews(NamedTuple):
     """What stands in a beat.
 
     Attributes:
@@ -45,15 +44,9 @@ class BeatNews(Record):
         configuration: that one, NO_CONFIGURATION when the leader believes that it is known.
     """
 
-    __slots__ = ("configuration", "is_answer_wanted", "name")
-
-    def __init__(self, is_answer_wanted: bool, name: ConfigurationId, configuration: Configuration) -> None:
-        self.is_answer_wanted: Final = is_answer_wanted
-        self.name: Final = name
-        self.configuration: Final = configuration
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.is_answer_wanted, self.name, self.configuration)
+    is_answer_wanted: bool
+    name: ConfigurationId
+    configuration: Configuration
 
 
 def ask_body(

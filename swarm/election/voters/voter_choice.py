@@ -10,10 +10,9 @@ Sources: Consul autopilot (servers stabilise before they vote, dead ones are cle
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias, final
+from typing import Final, NamedTuple, TypeAlias, final
 
 from swarm.core.ids import NodeId
-from swarm.core.records import Record
 
 ADD: Final = 1
 REMOVE: Final = 2
@@ -23,7 +22,7 @@ VoterChange: TypeAlias = tuple[int, NodeId]
 
 
 @final
-class Standing(Record):
+class Standing(NamedTuple):
     """A member as the choice of voters sees it.
 
     Attributes:
@@ -37,40 +36,14 @@ class Standing(Record):
         is_unfit: it was not among the fittest for long.
     """
 
-    __slots__ = ("is_leaving", "is_lost", "is_reborn", "is_there", "is_unfit", "is_voter", "node_id", "rank")
-
-    def __init__(
-        self,
-        node_id: NodeId,
-        rank: int,
-        *,
-        is_voter: bool,
-        is_there: bool,
-        is_lost: bool = False,
-        is_reborn: bool = False,
-        is_leaving: bool = False,
-        is_unfit: bool = False,
-    ) -> None:
-        self.node_id: Final = node_id
-        self.rank: Final = rank
-        self.is_voter: Final = is_voter
-        self.is_there: Final = is_there
-        self.is_lost: Final = is_lost
-        self.is_reborn: Final = is_reborn
-        self.is_leaving: Final = is_leaving
-        self.is_unfit: Final = is_unfit
-
-    def fields(self) -> tuple[object, ...]:
-        return (
-            self.node_id,
-            self.rank,
-            self.is_voter,
-            self.is_there,
-            self.is_lost,
-            self.is_reborn,
-            self.is_leaving,
-            self.is_unfit,
-        )
+    node_id: NodeId
+    rank: int
+    is_voter: bool
+    is_there: bool
+    is_lost: bool = False
+    is_reborn: bool = False
+    is_leaving: bool = False
+    is_unfit: bool = False
 
 
 def choose_change(standings: list[Standing], me: NodeId, voters_max: int) -> VoterChange | None:

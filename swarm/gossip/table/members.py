@@ -441,14 +441,6 @@ class MemberTable:
             self._packed_digest = self._digest.to_bytes(DIGEST_SIZE, "big")
         return self._packed_digest
 
-    def computed_digest(self) -> bytes:
-        """Return what `digest` should be, from scratch (for the invariants)."""
-        value = 0
-        for entry in self.members():
-            if entry.is_listed():
-                value ^= entry.copy().fingerprint()
-        return value.to_bytes(DIGEST_SIZE, "big")
-
     def listed(self) -> list[NodeId]:
         """Return the ids of all alive and suspect members, sorted. Not a copy: do not change it."""
         while self._unsorted:  # together, while the list is in the CPU's cache

@@ -8,17 +8,16 @@ moves only the copies it must.
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from swarm.core.ids import JobId, NodeId
-from swarm.core.records import Record
 from swarm.wire.files import NAMES_PREFIX, is_name_record
 
 CANDIDATES_MAX: Final = 8
 
 
 @final
-class Keeper(Record):
+class Keeper(NamedTuple):
     """A member that could keep a copy.
 
     Attributes:
@@ -27,15 +26,9 @@ class Keeper(Record):
         fitness: higher is fitter (mains power, wired, long up).
     """
 
-    __slots__ = ("fitness", "host", "node")
-
-    def __init__(self, node: NodeId, host: bytes, fitness: int) -> None:
-        self.node: Final = node
-        self.host: Final = host
-        self.fitness: Final = fitness
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.node, self.host, self.fitness)
+    node: NodeId
+    host: bytes
+    fitness: int
 
 
 def choose_keepers(

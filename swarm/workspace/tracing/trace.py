@@ -84,10 +84,6 @@ class Trace(NamedTuple):
     effect: str = ""
     outside: tuple[str, ...] = ()
 
-    def __reduce__(self) -> tuple[type[Trace], tuple[object, ...]]:
-        """Leave out an empty `outside`: the pools of 0.8.0 load the traces of their calls."""
-        return Trace, tuple(self if self.outside else self[:-1])
-
     @property
     def is_repeatable(self) -> bool:
         """Whether running it again is known to repeat no effect."""

@@ -11,6 +11,7 @@ from typing import Any
 from swarm.client.console.stderr import say
 from swarm.client.packages.newer_syntax import parsed_for_imports, python_for_newer
 from swarm.client.packages.required_python import is_allowed, required_python, unmet_python
+from swarm.client.specs.scripts import imported_names
 from swarm.core.errors import ConfigError
 from swarm.serialization.source.python_needs import (
     explain_need,
@@ -72,19 +73,9 @@ def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str, list[
         except (SyntaxError, ValueError):  # the node reports it, unless its Python is newer
             continue
         yield name, source, statements
-        for parts in _imports(statements, name.split("/")[:-1]):
+        for parts in imported_names(statements, name.split("/")[:-1]):
             stems = ["/".join(parts[: count + 1]) for count in range(len(parts))]
             paths = [stem + end for stem in stems for end in (".py", "/__init__.py")]
             found.extend(
                 [(path, files.pop(path).decode(errors="replace")) for path in paths if path in files]
             )
-
-
-def _imports(statements: list[ast.stmt], package: list[str]) -> Iterator[list[str]]:
-    for node in statements:
-        if isinstance(node, ast.Import):
-            yield from [alias.name.split(".") for alias in node.names]
-        elif isinstance(node, ast.ImportFrom):
-            base = package[: len(package) + 1 - node.level] if node.level else []
-            module = node.module.split(".") if node.module else []
-            yield from [[*base, *module, alias.name] for alias in node.names]

@@ -281,7 +281,6 @@ def test_a_command_is_asked_again_and_what_it_forgot_is_unknown(tmp_path: Path) 
         return parse_termux(text)
 
     made = CommandSensors([(("cat", str(answer)), parse)], timeout_s=5.0, pause_s=0.01)
-    assert made.has_any()
 
     async def watch() -> None:
         with trio.fail_after(20):
@@ -302,7 +301,6 @@ def test_a_command_is_asked_again_and_what_it_forgot_is_unknown(tmp_path: Path) 
 
 def test_machines_without_such_commands_ask_nothing() -> None:
     made = CommandSensors([(("no-such-command-here",), parse_termux)])
-    assert not made.has_any()
     trio.run(made.run)
     assert made.readings == Readings()
 

@@ -13,7 +13,7 @@ from swarm.gossip.table.interning import Interner
 from swarm.gossip.table.members import MemberTable
 from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT, Rumour, make_alive
 from swarm.wire.codec import Stamp, pack_frame
-from tests.gossip_audit import check_gossip
+from tests.gossip_audit import check_gossip, computed_digest
 from tests.unit.gossip.gossip_builder import CONFIG, HERE, ONE, OWN, PLACE_TWO, TWO, hello
 
 IDS = [bytes([number]) * 16 for number in range(1, 6)]
@@ -80,7 +80,7 @@ def test_tables_that_say_the_same_are_one() -> None:
     assert first.listed() is second.listed()
     for own, table in ((IDS[0], first), (IDS[3], second)):
         assert table.get(own) is table.own
-        assert table.digest() == table.computed_digest()
+        assert table.digest() == computed_digest(table)
         assert [entry.node_id for entry in table.members()] == IDS
 
 

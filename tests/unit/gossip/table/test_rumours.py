@@ -20,6 +20,7 @@ from swarm.gossip.table.rumours import (
     unpack_rumour_untrusted,
 )
 from swarm.wire.codec import pack
+from tests.gossip_audit import computed_digest
 
 CONFIG = GossipConfig()
 ONE = b"1" * 16
@@ -109,13 +110,13 @@ def test_the_digest_is_that_of_the_living_in_any_order() -> None:
     for table, order in zip(tables, (rumours, rumours[::-1]), strict=True):
         for rumour in order:
             table.add(MemberEntry(rumour))
-    assert tables[0].digest() == tables[1].digest() == tables[0].computed_digest()
+    assert tables[0].digest() == tables[1].digest() == computed_digest(tables[0])
     entry = tables[0].entry(bytes([2]) * 16)
     tables[0].change(entry, SUSPECT, 2, ONE, 1.0)
     assert tables[0].digest() == tables[1].digest()
     tables[0].change(entry, DEAD, 2, ONE, 2.0)
     assert tables[0].digest() != tables[1].digest()
-    assert tables[0].digest() == tables[0].computed_digest()
+    assert tables[0].digest() == computed_digest(tables[0])
     assert len(tables[0].listed()) == 4
     assert entry.view().state == "dead"
     assert entry.view().since == 2.0
