@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import final
+from typing import Final, final
 
 from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.errors import DecodeError
 from swarm.core.ids import ObjectName
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED
+from swarm.wire.facts import Output
+from swarm.wire.fan_outs import TABLE, packed_table
 from swarm.wire.messages import ENCODING_GROUP, ENCODING_RAW, ERROR_TASK, INLINE_SIZE_MAX, KIND_COMPARISON
 from swarm.wire.orders import GroupDescription
 from swarm.wire.validation import DIFFERENT, EQUAL, verdict_output
+
+SPLIT: Final = "split of a list"
+"""A task of this name is the split of a fan-out; the size of its table is the number of its items."""
 
 
 @final
@@ -149,15 +154,34 @@ def outcome(
         stuff += salt
     if has_quorum:
         stuff += lie
-    outputs: list[object] = []
-    stored: list[tuple[ObjectName, bytes, int]] = []
+    outputs: list[Output] = []
     for number, size in enumerate(sizes):
-        seed = f"{task.task}/{number}".encode() + task.job + stuff + (salt if is_compared and number else b"")
-        if size <= INLINE_SIZE_MAX:
-            data = (blake2b(seed).digest() * (size // 64 + 1))[:size]
-            outputs.append([blake2b(data, digest_size=16).digest(), size, ENCODING_RAW, data])
-        else:
-            digest = blake2b(seed, digest_size=16).digest()
-            outputs.append([digest, size, ENCODING_RAW, None])
-            stored.append(((task.job, task.task, number), digest, size))
-    return ([DONE, task.handle, outputs, seconds], stored)
+        made = simulated_output(
+            task.job, task.task, number, size, stuff + (salt if is_compared and number else b"")
+        )
+        outputs.append(made)
+    if task.name == SPLIT:
+        items = [item_of(task.task, number) for number in range(sizes[TABLE])]
+        labels = [str(number) for number in range(len(items))]
+        outputs[TABLE] = packed_table(labels, [ENCODING_RAW] * len(items), [item.data for item in items])
+        outputs += [item for item in items if item.data is None]
+    stored = [
+        ((task.job, task.task, number), made.digest, made.size)
+        for number, made in enumerate(outputs)
+        if made.data is None
+    ]
+    return ([DONE, task.handle, [made.to_wire() for made in outputs], seconds], stored)
+
+
+def simulated_output(job: bytes, task: int, number: int, size: int, inputs: bytes) -> Output:
+    """Return an output of a task, given the digests of its inputs."""
+    seed = f"{task}/{number}".encode() + job + inputs
+    if size > INLINE_SIZE_MAX:
+        return Output(blake2b(seed, digest_size=16).digest(), size, ENCODING_RAW, None)
+    data = (blake2b(seed).digest() * (size // 64 + 1))[:size]
+    return Output(blake2b(data, digest_size=16).digest(), size, ENCODING_RAW, data)
+
+
+def item_of(split: int, number: int) -> Output:
+    """Return an item of a task named `SPLIT`; every fifth is too large for the table."""
+    return simulated_output(b"item", split, number, 2 * INLINE_SIZE_MAX if number % 5 == 2 else 8, b"")

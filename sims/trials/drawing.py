@@ -34,6 +34,7 @@ def draw(seed: int, profile: str) -> Case:
         "calls",
         "scripts",
         "reuse",
+        "fan-outs",
     ):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
@@ -358,6 +359,15 @@ def _reuse(seed: int, rng: Rng) -> Case:
     if rng.unit() < 0.3:
         case = replace(case, events=(), network=NetworkConfig(), core=tuple(range(count)))
     return replace(case, jobs=tuple(plans))
+
+
+def _fan_outs(seed: int, rng: Rng) -> Case:
+    """Jobs whose tasks follow from results, under every fault or none."""
+    case = _reuse(seed, rng)
+    plans = [
+        replace(plan, shape="fan-out", parts=1 + rng.below(3), is_speculative=False) for plan in case.jobs
+    ]
+    return replace(case, profile="fan-outs", jobs=tuple(plans))
 
 
 def _relays(seed: int, rng: Rng) -> Case:
@@ -727,6 +737,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "calls": _calls,
     "scripts": _scripts,
     "reuse": _reuse,
+    "fan-outs": _fan_outs,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -739,7 +750,7 @@ cards: the same on slow, full and damaged disks, with cold starts and long absen
 that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls; relays:
 a relay loses its link to the target; keepers: copies of ended jobs move there and back; scripts: submitted
 scripts that restart, and run on both sides of long cuts; reuse: jobs that are offered the results of
-edited ones."""
+edited ones; fan-outs: jobs that grow."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -422,6 +422,7 @@ def _judge_stores(trial: Trial, core: list[Host]) -> None:
             continue
         # What a client brought stays as long as the job is known: nobody can make it again.
         kept = [len(answers(plan, client.job)) - 1, *([0] if plan.brought_bytes else [])]
+        kept = list(client.results) if plan.shape == "fan-out" else kept
         if plan.checkpoints:
             continue  # M2 has judged it
         for host in core:

@@ -9,6 +9,8 @@ from typing import Final
 from sims.checkpointing import Checkpointing
 from sims.client import Rest, simulated_task
 from sims.lending import Lender
+from sims.mesh import executors
+from sims.trials import fan_outs
 from sims.trials.case import JobPlan
 from swarm.core.durability import Durability
 from swarm.core.resources import resources_of
@@ -27,6 +29,8 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
         payload = simulated_task("script", 1e6, [PRINTED_BYTES], []).payload
         script = TaskSpec(KIND_SCRIPT, "script", -1, payload, [], 1, TaskOptions(cpus=0.0), True)
         return [JobPart(0, {"name": "script"}, [script])]
+    if plan.shape == fan_outs.SHAPE:
+        return fan_outs.parts_of(plan)
     needs, groups = needs_of(plan), groups_of(plan)
     resources = resources_of(plan.resources, "resources")
     options = TaskOptions(
@@ -153,6 +157,8 @@ def _last_uses(plan: JobPlan) -> dict[int, int]:
 
 def needs_of(plan: JobPlan) -> list[list[int]]:
     """Return the producers of each task; the first one is what the client brings, if it brings anything."""
+    if plan.shape == fan_outs.SHAPE:  # only `fan_outs` knows its edges
+        return [[] for _ in range(fan_outs.index_count(plan))]
     needs = [[]] if plan.script else SHAPES[plan.shape](plan.width)
     if not plan.brought_bytes or plan.shape == "map":
         return needs
@@ -198,6 +204,9 @@ def consumers_of(plan: JobPlan) -> dict[int, list[int]]:
 
 def answers(plan: JobPlan, job: bytes) -> list[bytes]:
     """Return the digest of every task's output, as simulated tasks make them."""
+    if plan.shape == fan_outs.SHAPE:
+        tasks = fan_outs.tasks_of(plan, job)
+        return [tasks[index].output.digest if index in tasks else b"" for index in range(task_count(plan))]
     digests: list[bytes] = []
     groups = groups_of(plan)
     for number, producers in enumerate(needs_of(plan)):
@@ -214,11 +223,7 @@ def answers(plan: JobPlan, job: bytes) -> list[bytes]:
 
 def simulated_output(plan: JobPlan, job: bytes, task: int, inputs: bytes) -> Output:
     """Return the first output of a task, given the digests of its inputs."""
-    seed = f"{task}/0".encode() + job + inputs
-    if plan.size_bytes > INLINE_SIZE_MAX:
-        return Output(blake2b(seed, digest_size=16).digest(), plan.size_bytes, ENCODING_RAW, None)
-    data = (blake2b(seed).digest() * (plan.size_bytes // 64 + 1))[: plan.size_bytes]
-    return Output(blake2b(data, digest_size=16).digest(), plan.size_bytes, ENCODING_RAW, data)
+    return executors.simulated_output(job, task, 0, plan.size_bytes, inputs)
 
 
 def _brought(size: int) -> Output:

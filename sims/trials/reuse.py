@@ -9,6 +9,7 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import NamedTuple
 
+from sims.trials import fan_outs
 from sims.trials.case import JobPlan
 from sims.trials.jobs import groups_of, needs_of, simulated_output
 from swarm.core.rng import Rng
@@ -29,6 +30,8 @@ class Offers(NamedTuple):
 
 def offers_of(plan: JobPlan, job: bytes, host_count: int) -> Offers:
     """Return the offers for a planned job; none unless it has a `reuse_seed`."""
+    if plan.shape == fan_outs.SHAPE:
+        return Offers(fan_outs.offers_of(plan, job), [])
     offers = Offers([], [])
     rng = Rng(f"reuse:{plan.reuse_seed}")
     groups = groups_of(plan)

@@ -19,6 +19,7 @@ from sims.checkers.execution import (
 )
 from sims.checkers.files import FileChecker
 from sims.checkers.inputs import InputChecker
+from sims.checkers.items import ItemChecker
 from sims.checkers.leadership import FenceChecker, LeadershipChecker, OrderChecker, PromiseChecker
 from sims.checkers.lent_calls import LentCallChecker
 from sims.checkers.membership import MembershipChecker, RefutationChecker
@@ -41,6 +42,7 @@ from sims.mesh.settings import NodeSettings
 from sims.mesh.trace import Trace
 from sims.network import Network
 from sims.network.presets import preset
+from sims.trials import fan_outs
 from sims.trials.acts import Stage
 from sims.trials.case import Case, Event, JobPlan
 from sims.trials.jobs import (
@@ -99,6 +101,7 @@ class Trial:
             )
         self.wear: Final = WearChecker(self.truth)
         self.script_jobs: Final = ScriptChecker(self.truth)
+        self._items: Final = ItemChecker(self.truth)
         self._reuse: Final = ReuseChecker(self.truth)
         self._scripts: Final[list[SimulatedScript]] = []
         fences = FenceChecker(self.truth)
@@ -132,6 +135,7 @@ class Trial:
             self.wear,
             self.script_jobs,
             self._reuse,
+            self._items,
         ]
         if case.quorum == STRICT:
             self.checkers.append(LeaseChecker(self.truth))
@@ -211,6 +215,7 @@ class Trial:
         client = SimulatedClient(self.cluster, name, parts[0], plan.host, rest)
         client.offers, client.stored = offers_of(plan, client.job, len(self.case.hosts))
         self._reuse.on_offered(client.job, client.offers, answers(plan, client.job) if client.offers else [])
+        self._watch_items(client.job, plan)
         self._calls.clients.append((client, rest.lent_calls))
         assert client.job == blake2b(name.encode(), digest_size=10).digest(), (
             "a job's id is a digest of its name"
@@ -250,6 +255,11 @@ class Trial:
         self.clients.append((plan, client))
         client.poll()
         return client
+
+    def _watch_items(self, job: bytes, plan: JobPlan) -> None:
+        if plan.shape == fan_outs.SHAPE:
+            tasks = fan_outs.tasks_of(plan, job)
+            self._items.tasks[job] = {index: (task.name, task.inputs) for index, task in tasks.items()}
 
     def _watch_lender(self, job: bytes, plan: JobPlan, lender: Lender) -> None:
         self.stage.lenders.append(lender)

@@ -221,7 +221,9 @@ class GraphJob:
             self._is_told = True
             raise fresh(error)
         with contextlib.suppress(Refused):
-            if node not in builder.fan_outs:
+            if (
+                builder.task_name(task)[-1:] != "]" or node not in builder.fan_outs
+            ):  # else it has no collector
                 values = [
                     load_value(*self.mesh.fetch_output(self.job.job, task, output)) for output in outputs
                 ]

@@ -57,7 +57,8 @@ class Watched(NamedTuple):
 class LayerIndex:
     """The indexes of many layers by name, so that a question costs only as much as the names in it.
 
-    Each layer has a position, and a higher one lies on top. Sets of layers are the bits of an integer.
+    Each layer has a position, and sets of layers are the bits of an integer. The one with the higher place
+    lies on top; that is its position, except in a job with fan-outs (`swarm.wire.fan_outs`).
     """
 
     def __init__(self) -> None:
@@ -66,9 +67,22 @@ class LayerIndex:
         self._writers: dict[bytes, tuple[int, int]] = {}
         self._by_folder: dict[bytes, set[bytes]] = {}
         self._in_every_view: set[bytes] = set()
+        self._places: dict[int, int] = {}
 
-    def put(self, position: int, index: Entries) -> None:
+    def place_of(self, position: int) -> int:
+        """Return that of a layer."""
+        return self._places.get(position, position)
+
+    def from_top(self, layers: int, first: int = 0) -> Iterator[int]:
+        """Yield the positions of a set of layers whose bits begin at `first`, the highest place first."""
+        positions = (first + offset for offset in positions_in(layers))
+        return iter(sorted(positions, key=self.place_of, reverse=True)) if self._places else positions
+
+    def put(self, position: int, index: Entries, place: int = -1) -> None:
         """Give a position an index, in place of any that it has."""
+        self._places.pop(position, None)
+        if place not in (-1, position):
+            self._places[position] = place
         for name in self._indexes.get(position, {}):
             first, bits = self._writers[name]
             self._writers[name] = (first, bits ^ 1 << position - first)
@@ -85,9 +99,9 @@ class LayerIndex:
         """Return those of some layers that count for a name, from the last one that replaces it on."""
         first, bits = self._writers.get(name, (0, 0))
         found: list[int] = []
-        for offset in positions_in(bits & layers >> first):
-            found.append(first + offset)
-            entry = self._indexes[first + offset][name]
+        for position in self.from_top(bits & layers >> first, first):
+            found.append(position)
+            entry = self._indexes[position][name]
             if entry[:1] not in (TAIL, FOLDER) or entry == FOLDER:  # else it adds bytes, or only a note
                 break
         return found[::-1]
@@ -95,7 +109,8 @@ class LayerIndex:
     def hides(self, position: int, names: list[bytes], layers: int) -> bool:
         """Return whether some layers replace or remove all of some names of the one at a position."""
         for name in names:
-            if self.history(name, layers | 1 << position)[:1] <= [position]:
+            lowest = self.history(name, layers | 1 << position)[:1]
+            if not lowest or self.place_of(lowest[0]) <= self.place_of(position):
                 return False
         return True
 
@@ -103,7 +118,7 @@ class LayerIndex:
         """Return the view of some layers on top of the view `start`."""
         listed = [self._by_folder.get(folder, set()) for folder in watched.folders]
         if layers.bit_count() < sum(map(len, listed)) + len(self._in_every_view):
-            whole = [self._indexes.get(position, {}) for position in positions_in(layers)]
+            whole = [self._indexes.get(position, {}) for position in self.from_top(layers)]
             return watched.view_of([start, *reversed(whole)])
         parts = [
             {name: self._indexes[position][name]}

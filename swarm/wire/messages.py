@@ -398,6 +398,8 @@ ENCODING_REMOTE_LAYER: Final = 14
 """in orders only: ``[size, job, task, output, digest, holders]`` of a layer from which a step reads ranges"""
 ENCODING_STACK: Final = 15
 """in orders only: which layers a step sees (`swarm.wire.stacks`)"""
+ENCODING_ITEMS: Final = 16
+"""the table of a fan-out's items, which the leader reads (`swarm.wire.fan_outs`)"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,

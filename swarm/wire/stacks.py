@@ -45,12 +45,14 @@ class Delivery(NamedTuple):
     Attributes:
         height: how many layers its own step has seen.
         digest: of the input, which may be the layer's rest.
+        place: in the order of the layers (`swarm.wire.fan_outs`).
     """
 
     task: int
     height: int
     token: bytes
     digest: bytes
+    place: int
 
 
 def token_of(task: int, height: int, layer: Output) -> bytes:
@@ -70,7 +72,8 @@ def stack_untrusted(data: bytes) -> tuple[Stack, list[Delivery]]:
     stack = Stack(*[int.from_bytes(body.take_bytes()) for _ in Stack._fields])
     rows = map(body_of, body.take_list())
     return stack, [
-        Delivery(row.take_index(), row.take_index(), row.take_bytes(), row.take_bytes()) for row in rows
+        Delivery(row.take_index(), row.take_index(), row.take_bytes(), row.take_bytes(), row.take_int())
+        for row in rows
     ]
 
 

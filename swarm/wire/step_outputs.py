@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.wire.facts import Failure, Output
-from swarm.wire.messages import ENCODING_STEP
+from swarm.wire.messages import ENCODING_ITEMS, ENCODING_STEP
 
 MAY_LACK_EDGE: Final = b"\xffmissed\xff"
 """Ends the records of a command that has failed for a missing file. Their reader ignores it."""
@@ -29,4 +29,6 @@ def has_step_outputs(outputs: list[Output]) -> bool:
 
 def is_complete(outputs: list[Output], output_count: int) -> bool:
     """Return whether some outputs are those of a task with a given `output_count`."""
+    if len(outputs) > output_count > 1 and outputs[1].encoding == ENCODING_ITEMS:  # a split with large items
+        return True
     return len(outputs) == output_count or (len(outputs) == output_count + 2 and has_step_outputs(outputs))

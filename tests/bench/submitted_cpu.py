@@ -53,16 +53,16 @@ class Installation:
     def __init__(self, stack, name, python):
         group = stack.enter_context(contextlib.closing(Group(name, "cpuacct")))
         self._usage = parent_group("cpuacct") / f"swarm-{name}/cpuacct.usage"
-        self._host = stack.enter_context(contextlib.closing(Host(group.prefix, python)))
+        self.host = stack.enter_context(contextlib.closing(Host(group.prefix, python)))
         invitation = "--new"
         for node_name in ("one", "two"):
-            node = self._host.node(node_name, "--cores=1", "--listen", "127.0.0.1", "--no-multicast")
+            node = self.host.node(node_name, "--cores=1", "--listen", "127.0.0.1", "--no-multicast")
             invitation = node.join(invitation).get("invitation", "")
-        wait_for(lambda: agreed_leader(self._host.nodes))
+        wait_for(lambda: agreed_leader(self.host.nodes))
 
     def cpu_s(self, shape, file_count, task_count):
         """Return the CPU seconds of a program with so many tasks, in a project with so many files."""
-        host = self._host
+        host = self.host
         script, words, _ = SHAPES[shape]
         folder = host.folder / f"{shape}-{file_count}"
         if not folder.exists():

@@ -161,9 +161,7 @@ def test_an_update_runs_only_what_has_read_a_change():
     steps = [
         step("clean", "rm -f fresh"),
         step("copy", "mkdir -p out; cp {} out; echo {#} >> log", for_files="data/*.txt"),
-        step(
-            "up", "tr a-z A-Z < {} | tee -a fresh > {.}.up", "copy", "clean", for_files="out/*.txt", batches=2
-        ),
+        step("up", "tr a-z A-Z < {} | tee -a fresh > {.}.up", "copy", "clean", for_files="out/*.txt"),
         {"id": "total", "call": "tools:total", "needs": ["join"]},
     ]
     first = run("submit", "--workspace", "--json", flow(*steps, step("join", "exit 3", "up")), code=1)
@@ -381,7 +379,7 @@ def test_a_fan_out_matches_what_a_shell_does():
         Path(name).touch()
     flow(
         step("here", "echo {/}", for_files=patterns),
-        step("there", "echo {/}", "here", for_files=patterns, batches=1),
+        step("there", "echo {/}", "here", for_files=patterns),
     )
     assert run("submit", "--workspace", "flow.json").stdout == "link\nsub\nd.txt\nB.x\na.x\nc.x\n" * 2
 
@@ -438,7 +436,6 @@ def test_a_networkx_graph_passes_files_between_commands_and_functions():
         ({"for_each": [[1, 2], [3]]}, "[3]"),
         ({"for_each": [{"rate": 1}], "command": "echo {rat}"}, "'rat'"),
         ({"for_each": [1], "command": "date"}, "placeholder"),
-        ({"for_each": [1], "batches": 2}, "batches"),
     ],
 )
 def test_a_faulty_graph_is_refused_in_one_line(more, named):
@@ -473,7 +470,7 @@ def test_steps_that_are_not_traced_may_have_declared_outputs():
 def test_a_node_fetches_only_the_files_that_its_steps_open(tmp_path, trouble):
     wait = f"touch {tmp_path}/begun; until [ -e {tmp_path}/go ]; do sleep 0.1; done"
     make = "mkdir parts; seq 3000000 | split -l 400000 - parts/; cp $(which cksum) ."
-    use = {"for_files": "parts/a[ab]", "batches": 3, "tags": ["reader"]}
+    use = {"for_files": "parts/a[ab]", "tags": ["reader"]}
     flow(
         step("split", make, tags=["maker"]),
         step("sum", f"{wait}; cksum {{}} parts/ah", "split", **use),
@@ -647,7 +644,7 @@ def test_a_new_leader_finishes_a_detached_graph_and_finds_its_missing_edge(tmp_p
         step("split", "mkdir parts; seq 60000 | split -l 20000 - parts/"),
         step("early", "test ! -e all"),
         step("wait", f"touch {tmp_path}/begun; until [ -e {tmp_path}/go ]; do sleep 0.1; done", "split"),
-        step("count", "cat {} data/a.txt | wc -l > {}.n", "wait", for_files="parts/*", batches=4),
+        step("count", "cat {} data/a.txt | wc -l > {}.n", "wait", for_files="parts/*"),
         step("join", "cat parts/*.n | tee all", "count"),
     )
     with contextlib.closing(Host()) as host:

@@ -476,16 +476,16 @@ print(table, end="")
 """
 
 
-def test_a_fan_out_with_empty_batches_is_reused_until_it_has_a_new_match(project):
+def test_a_fan_out_over_made_files_is_reused_until_it_has_a_new_match(project):
     flow = {
         "nodes": [
             {"id": "first", "command": "echo 1 > first.in"},
-            {"id": "each", "command": "cp {} out/{.}", "for_files": "*.in", "needs": ["first"], "batches": 4},
+            {"id": "each", "command": "cp {} out/{.}", "for_files": "*.in", "needs": ["first"]},
             {"id": "join", "command": "cat out/*", "needs": ["each"]},
         ]
     }
     project.write({"flow.json": json.dumps(flow), "out/0": "0\n"})
     assert project.run("submit", "--reuse", "flow.json").out == "0\n1\n"
-    assert "reused 6 of 6 tasks" in project.run("submit", "--reuse", "flow.json").err
+    assert "reused 4 of 4 tasks" in project.run("submit", "--reuse", "flow.json").err
     project.write({"second.in": "2\n"})
     assert project.run("submit", "--reuse", "flow.json").out == "0\n1\n2\n"

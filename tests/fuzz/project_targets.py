@@ -239,7 +239,7 @@ PROJECT_TARGETS = [
     reader(
         "stack",
         stack_untrusted,
-        [packed_stack(Stack(5, 1, 7), [Delivery(2, 1, b"token", b"digest")])],
+        [packed_stack(Stack(5, 1, 7), [Delivery(2, 1, b"token", b"digest", 2)])],
         (DecodeError,),
         MSGPACK,
     ),

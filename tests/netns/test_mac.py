@@ -137,7 +137,6 @@ command = "mkdir parts seen; seq 6 | split -l 1 - parts/"
 id = "pack"
 needs = ["split"]
 for_files = "parts/*"
-batches = 2
 command = "gzip {}; ls parts | grep -c gz > seen/{/}"
 
 [[tasks]]

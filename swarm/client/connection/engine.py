@@ -234,7 +234,7 @@ class Engine:
                 self.add_unless_submitted(job, with_output)
                 return
             self._sought.discard(job.job)
-            if isinstance(answer, dict) and answer["tasks"]["total"] == job.builder.run_count:
+            if isinstance(answer, dict) and answer["tasks"]["total"] >= job.builder.run_count:
                 while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
                     pass
                 self._unwatched.pop(job.job, None)

@@ -94,6 +94,6 @@ def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) ->
 def is_submitted(mesh: Caller, job: ClientJob) -> bool:
     """Return whether the mesh has all tasks of a job with this one's id."""
     try:
-        return bool(ask_patiently(mesh, "job", {"job": job.job})["tasks"]["total"] == job.builder.run_count)
+        return bool(ask_patiently(mesh, "job", {"job": job.job})["tasks"]["total"] >= job.builder.run_count)
     except Refused:
         return False

@@ -48,6 +48,7 @@ WORKFLOW_KEYS: Final = (
     "kwargs",
     "needs",
     "allow_failure",
+    "each",
     "inputs",
     "outputs",
     "stdin",
@@ -95,7 +96,8 @@ _ONLY_FOR: Final = {
 }
 _DOTTED_KEY: Final = 'in TOML, a key with a dot needs quotes: "data.txt" = …'
 _NUMBERS: Final = ("cpus", "retries", "crash_retries", "replicas")
-_FLAGS: Final = ("order_only", "allow_failure", "shell", "speculative", "reuse")
+_EDGE_FLAGS: Final = ("order_only", "allow_failure", "each")
+_FLAGS: Final = (*_EDGE_FLAGS, "shell", "speculative", "reuse")
 
 
 class Edge(NamedTuple):
@@ -106,12 +108,14 @@ class Edge(NamedTuple):
         argument: the name or position of the parameter that gets the result of that node, "" for none.
         is_order_only: it passes no result.
         allows_failure: the node also runs if that one has failed, and then gets the error as its result.
+        is_each: the node runs once for each item of that one.
     """
 
     source: Hashable
     argument: str | int = ""
     is_order_only: bool = False
     allows_failure: bool = False
+    is_each: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -142,7 +146,15 @@ class GraphTask:
 
     def fans_out(self) -> bool:
         """Return whether it runs once for each of some items."""
-        return "for_each" in self.attributes or "for_files" in self.attributes
+        return self.has_items() or self.has_each_edge()
+
+    def has_items(self) -> bool:
+        """Return whether its attributes name items."""
+        return self.attributes.get("for_each") is not None or self.attributes.get("for_files") is not None
+
+    def has_each_edge(self) -> bool:
+        """Return whether an edge brings it items."""
+        return any([edge.is_each for edge in self.edges])
 
     def is_replay(self) -> bool:
         """Return whether it is a task of a swarm-graph, which names the outputs that it takes."""
@@ -233,7 +245,7 @@ def _edge(source: Hashable, target: Hashable, attributes: Mapping[Any, Any], is_
         argument = ""
     elif isinstance(argument, Integral) or (is_multigraph and str(argument).isdecimal()):
         argument = int(argument)
-    edge = Edge(source, argument, bool(attributes.get("order_only")), bool(attributes.get("allow_failure")))
+    edge = Edge(source, argument, *[bool(attributes.get(flag)) for flag in _EDGE_FLAGS])
     is_valid = isinstance(argument, str) or (isinstance(argument, int) and argument >= 0)
     if not is_valid or (argument != "" and edge.is_order_only):
         raise GraphError(
@@ -392,12 +404,14 @@ def _graph_of_workflow(tasks: object, links: object) -> networkx.DiGraph[Any]:
     missing: list[str] = []
     for key in list(graph.nodes):
         tolerated = [str(needed) for needed in graph.nodes[key].pop("allow_failure", ())]
-        for needed in [*_workflow_needs(key, graph.nodes[key]), *tolerated]:
+        split = [str(needed) for needed in graph.nodes[key].pop("each", ())]
+        for needed in [*_workflow_needs(key, graph.nodes[key]), *tolerated, *split]:
             if needed in graph:
                 graph.add_edge(needed, key)
             else:
                 missing.append(f"{key!r} needs {excerpt(needed)}")
         networkx.set_edge_attributes(graph, {(needed, key): True for needed in tolerated}, "allow_failure")
+        networkx.set_edge_attributes(graph, {(needed, key): True for needed in split}, "each")
     if not isinstance(links, (list, tuple)):
         raise GraphError(f"the links of a node-link graph are a list, not {_kind_text(links)}")
     for link in links:
@@ -470,7 +484,7 @@ def _check_workflow_task(key: str, task: Mapping[str, Any]) -> None:
     for name in ("memory", "disk"):
         if isinstance(task.get(name), (str, int, float)) and (complaint := missing_unit(str(task[name]))):
             raise GraphError(f"task {key!r}: {name} {complaint}")
-    for name in ("args", "needs", "allow_failure", "write"):
+    for name in ("args", "needs", "allow_failure", "each", "write"):
         if not isinstance(task.get(name, []), (list, tuple)):
             raise GraphError(f"task {key!r}: {name!r} is a list, not {excerpt(task[name])}")
     for name in ("kwargs", "env", "inputs"):

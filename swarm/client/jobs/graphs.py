@@ -24,27 +24,26 @@ import sys
 import time
 import traceback
 from collections.abc import Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from swarm import builtins
 from swarm.client.console.stderr import say_once
 from swarm.client.jobs.building.edge_arguments import Parameters, with_results
-from swarm.client.jobs.building.nested_tasks import arguments_of
+from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.jobs.building.node_options import NodeOptions
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.reruns import script_attempt
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
-from swarm.client.specs.groups import Group
 from swarm.client.specs.local_inputs import INPUT_FILE_SIZE_MAX
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.pickling.snapshots import Batch
 from swarm.client.specs.sendable import checked_text, readable, shown
 from swarm.client.specs.tasks import (
     Call,
-    OutputOf,
     Preset,
     Program,
     ResultOf,
@@ -55,12 +54,13 @@ from swarm.client.specs.tasks import (
 )
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
-from swarm.serialization.serialize import FileOf, Reference
+from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import ALLOWS_FAILURE, DIGEST_KEY
 
 if TYPE_CHECKING:
     import networkx
 
+    from swarm.client.jobs.building.fan_outs import GraphFanOuts
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.graph_plans import GraphPlan
 
@@ -78,8 +78,19 @@ class StepBuilder(Protocol):
     ) -> Iterable[tuple[GraphTask, Call | Program]]:
         """Take the whole graph, and return the nodes to add with their work."""
 
-    def add(self, task: GraphTask, work: Call | Program, waits: Sources, is_kept: bool) -> Future[Any]:
-        """Add one node."""
+    def is_in_turns(self) -> bool:
+        """Return whether no two tasks may run at once."""
+
+    def add(
+        self,
+        task: GraphTask,
+        work: Call | Program,
+        waits: Sources,
+        is_kept: bool,
+        fan_outs: GraphFanOuts | None,
+        item: int,
+    ) -> Future[Any]:
+        """Add one node; `item` is that of its `ItemWork`, or -1."""
 
     def finish(self) -> None:
         """Take that all nodes are added."""
@@ -161,18 +172,16 @@ def add_graph(
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
     with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(plan.graph) as works:
         each = _built(plan, options, works, steps is not None)
-        for graph_task, built in (
-            steps.begin(plan, each, works) if steps else zip(plan.tasks, each, strict=True)
-        ):
+        pairs = steps.begin(plan, each, works) if steps else zip(plan.tasks, each, strict=True)
+        fan_outs = _fan_outs_of(job, plan, steps)
+        for graph_task, node_work in pairs:
             key = graph_task.key
-            needs = () if graph_task.is_replay() else graph_task.edges
-            waits = tuple([(task, 0) for edge in needs for task in builder.tasks_of(edge.source)])
+            built, waits, item = _linked(job, graph_task, node_work, works, fan_outs)
             is_kept = graph_task.is_sink or key in wanted
-            builder.may_slice = not (graph_task.is_replay() or is_kept or allows_failure)
-            builder.tolerated = _tolerated_tasks(job, graph_task)
+            builder.may_slice = not (graph_task.is_replay() or is_kept or allows_failure or fan_outs)
             try:
                 future = (
-                    steps.add(graph_task, built, waits, is_kept)
+                    steps.add(graph_task, built, waits, is_kept, fan_outs, item)
                     if steps
                     else builder.add_task(built, waits, batch)
                 )
@@ -184,9 +193,15 @@ def add_graph(
             work = graph_task.attributes.get("task")
             if isinstance(work, (Call, Program)) and work in works:
                 work.future = future  # where it is an argument of other nodes, it stands for this one
+            if fan_outs is not None:
+                fan_outs.take(graph_task, future if item >= 0 else None)
+                if item >= 0 and is_kept and (job.is_graph or not steps):
+                    future = fan_outs.collector(key)
             if is_kept:
                 futures[key] = future
                 wanted.pop(key, None)
+        if fan_outs is not None:
+            fan_outs.finish()
     if wanted:
         raise GraphError(f"keep names {next(iter(wanted))!r}, which is no node of the graph")
     builder.tolerated = set()
@@ -195,6 +210,36 @@ def add_graph(
         steps.finish()
     job.is_complete = True
     return futures
+
+
+def _fan_outs_of(job: ClientJob, plan: GraphPlan, steps: StepBuilder | None) -> GraphFanOuts | None:
+    if not any(task.fans_out() for task in plan.tasks):
+        return None
+    from swarm.client.jobs.building.fan_outs import GraphFanOuts  # most graphs need none of it
+
+    return GraphFanOuts(job, plan.tasks, steps is not None and steps.is_in_turns())
+
+
+def _linked(
+    job: ClientJob,
+    task: GraphTask,
+    work: Call | Program,
+    works: Mapping[Call | Program, Hashable],
+    fan_outs: GraphFanOuts | None,
+) -> tuple[Call | Program, Sources, int]:
+    """Return the `ItemWork` of a node, with the item -1 unless it is a template; say what it tolerates."""
+    builder = job.builder
+    if fan_outs is None or task.is_replay():
+        needs = () if task.is_replay() else task.edges
+        builder.tolerated = _tolerated_tasks(job, task)
+        return work, tuple([(index, 0) for edge in needs for index in builder.tasks_of(edge.source)]), -1
+    _tolerated_tasks(job, task)
+    used = nodes_used(work, works)
+    with naming_task(task.key):
+        waits = fan_outs.waits_of(task, used)
+        return (
+            fan_outs.template_of(task, work, waits, used) if fan_outs.is_template(task) else (work, waits, -1)
+        )
 
 
 def _describe(job: ClientJob, plan: GraphPlan, allows_failure: bool) -> None:
@@ -268,7 +313,7 @@ def _built(
     for task in plan.tasks:
         attributes = task.attributes
         with naming_task(task.key):
-            if task.fans_out() and not has_workspace:
+            if task.fans_out() and not has_workspace and (task.is_command() or attributes.get("for_files")):
                 raise GraphError("a step can fan out only in the workspace, which is turned off")
             if "allow_failure" in attributes:
                 say_once("allow_failure is ignored on a node; use add_edge(FIRST, NEXT, allow_failure=True)")
@@ -279,13 +324,22 @@ def _built(
                 built = _of_keys(task, plan.folder, options.defaults)
                 placed = None
             if isinstance(built, Call):
-                built = with_results(built, task, placed, signatures)
+                built = with_results(built, _with_own_item(task), placed, signatures)
             elif named := [edge for edge in task.edges if edge.argument != ""]:
                 raise GraphError(
                     f"the edge from {named[0].source!r} names a parameter, and a command has none; "
                     "pass the result as its `stdin` or among its `inputs`"
                 )
         yield built
+
+
+def _with_own_item(task: GraphTask) -> GraphTask:
+    """Return a node with an edge from itself for the item of ``for_each`` or ``for_files``, if any."""
+    if not task.has_items():
+        return task
+    from swarm.client.jobs.graph_import import Edge
+
+    return replace(task, edges=[*task.edges, Edge(task.key, is_each=True)])
 
 
 def _of_keys(graph_task: GraphTask, folder: Path, defaults: Mapping[str, Any]) -> Call | Program:
@@ -455,36 +509,6 @@ def _placed(value: object) -> object:
     if isinstance(value, (list, tuple)):
         return [_placed(item) for item in value]
     return value
-
-
-def nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
-    """Return the nodes whose results are among the arguments of a node's work; True for a first output."""
-    found: dict[Hashable, bool] = {}
-    seen: set[Call | Program] = set()
-    stack = arguments_of(work)
-    while stack:
-        item = stack.pop()
-        if isinstance(item, ResultOf):
-            found[item.node] = found.get(item.node) or item.output in ("", "stdout")
-        elif isinstance(item, (Call, Program)) and item in works:
-            found[works[item]] = True
-        elif isinstance(item, (Call, Program)):
-            if item not in seen:
-                seen.add(item)
-                stack.extend(arguments_of(item))
-        elif isinstance(item, OutputOf) and item.position and item.work in works:
-            found.setdefault(works[item.work], False)
-        elif isinstance(item, OutputOf):
-            stack.append(item.work)
-        elif isinstance(item, Group):
-            stack.extend(item.members.references)
-        elif isinstance(item, FileOf):
-            stack.append(item.source)
-        elif isinstance(item, Mapping):
-            stack.extend(item.values())
-        elif isinstance(item, (list, tuple, set, frozenset)):
-            stack.extend(item)
-    return found
 
 
 def _anchored(environment: Any, folder: Path) -> Any:

@@ -547,7 +547,9 @@ class ClientJob(FutureSource):
         if self.is_map():
             self._failed_on[task] = (completion.attempt, completion.node)
         node = self._owner.node_name(completion.node)
-        error = error_of(failure, self.task_name(task), node, self._origins.get(failure.pickled))
+        is_item = self.builder.template_of(task) != task and completion.inputs_digest
+        name = completion.inputs_digest.decode(errors="replace") if is_item else self.task_name(task)
+        error = error_of(failure, name, node, self._origins.get(failure.pickled))
         if failure.pickled and failure.traceback and len(self._origins) < FAILURES_MAX:
             self._origins.setdefault(failure.pickled, error)
         self.fail_task(task, error)

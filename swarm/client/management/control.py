@@ -108,6 +108,7 @@ def retry_job(opened: Session, row: dict[str, Any]) -> tuple[ClientJob, int, byt
                 "allows_missing",
                 "in_order",
                 "has_workspace",
+                "fan_outs",
                 COMMANDS,
                 STEPS,
                 PAYLOAD_KEY,

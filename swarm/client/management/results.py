@@ -15,6 +15,7 @@ from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
+from swarm.wire.fan_outs import places_in
 from swarm.wire.levels import LEVEL
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_LAYER, ENCODING_RAW, ENCODING_STEP
 
@@ -45,6 +46,7 @@ class Result:
         origins: the submitter's folders that the job's files came from.
         pieces: fetches and yields its bytes, if they are in a snapshot or a layer.
         step: for the files of a graph's step, its layer and its records as the mesh has them.
+        place: orders it among the results of that job, also if it has fan-outs (`swarm.wire.fan_outs`).
         edits: for standard output that is joined from several attempts, those of `StdoutFile`.
     """
 
@@ -63,6 +65,7 @@ class Result:
     pieces: Callable[[], Iterator[bytes]] | None = None
     step: tuple[Result, ...] = ()
     edits: Sequence[tuple[int, str, str]] = ()
+    place: int = 0
 
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
@@ -104,7 +107,7 @@ class _JobResults:
 
     Args:
         order_of: returns the index of a task in the retry that was asked for, None if that has dropped it.
-        origins: those of that retry.
+        origins, retry_places: those of that retry.
         only: the index of the one task that is wanted, kept or not.
 
     Attributes:
@@ -119,6 +122,7 @@ class _JobResults:
         order_of: _Order = int,
         origins: tuple[str, ...] | None = None,
         only: int | None = None,
+        retry_places: dict[int, int] | None = None,
     ) -> None:
         self._pages: list[
             tuple[Shrunk[list[tuple[int, int, str, str, str, int, int]]], list[bytes | None]]
@@ -134,6 +138,18 @@ class _JobResults:
         self.answer: Final = page
         self._opened, self.order_of, self.is_updated = opened, order_of, False
         self.origins: Final = tuple(map(str, page.get("origins", ()))) if origins is None else origins
+        self._own_places = places_in(page["places"]) if "places" in page else {}
+        self._places = self._own_places if retry_places is None else retry_places
+
+    def place_of(self, task: int) -> int:
+        """Return the `Result.place` of one of its tasks."""
+        order = cast("int", self.order_of(task))
+        return self._places.get(order, order)
+
+    @functools.cached_property
+    def ranks(self) -> dict[int, int]:
+        """If it has fan-outs, the number that each task has in a retry before the shift."""
+        return {task: rank for rank, task in enumerate(self._own_places)}
 
     def earlier(self) -> _JobResults:
         """Return those of the job that this one retries; raises Refused."""
@@ -141,24 +157,35 @@ class _JobResults:
         places = None if pairs is None else dict(zip(pairs[1::2], pairs[::2], strict=True))
 
         def order_of(task: int) -> int | None:
-            place = task + shift if places is None else places.get(task)
+            place = found.ranks.get(task, task) + shift if places is None else places.get(task)
             return None if place is None else self.order_of(place)
 
-        found = _JobResults(self._opened, self.answer["retry_of"], order_of, self.origins)
+        found = _JobResults(self._opened, self.answer["retry_of"], order_of, self.origins, None, self._places)
         found.is_updated = self.is_updated or places is not None
         return found
 
     def __iter__(self) -> Iterator[list[Result]]:
         if "keeps_stdout" in self.answer:
             return ([_in_snapshot(self._opened, results[0], CREATED)] for results in self.stored())
-        return iter(sorted(self.stored(), key=_order)) if self.is_updated else self.stored()
+        is_sorted = not (self.is_updated or self._own_places)
+        return self.stored() if is_sorted else iter(sorted(self.stored(), key=_place))
 
     def stored(self) -> Iterator[list[Result]]:
         """Yield the outputs as the mesh has them."""
         job = self.answer["job"]
         for rows, contents in self._pages:  # the outputs of a task are on one page
             results = (
-                Result(job, row[0], row[1], order, *row[2:], data, False, self.origins)
+                Result(
+                    job,
+                    row[0],
+                    row[1],
+                    order,
+                    *row[2:],
+                    data,
+                    False,
+                    self.origins,
+                    place=self.place_of(row[0]),
+                )
                 for row, data in zip(rows.restored(), contents, strict=True)
                 if (order := self.order_of(row[0])) is not None
             )
@@ -191,18 +218,18 @@ class Listing:
         return [(one.answer["job"], one.origins) for one in self._jobs if not one.is_updated]
 
     def orders(self) -> list[tuple[bytes, Callable[[int], int]]]:
-        """Return each job of a graph, the latest first, and what gives the `Result.order` of its tasks."""
-        return [(one.answer["job"], cast("Callable[[int], int]", one.order_of)) for one in self._jobs]
+        """Return each job of a graph, the latest first, and what gives the `Result.place` of its tasks."""
+        return [(one.answer["job"], one.place_of) for one in self._jobs]
 
     def __iter__(self) -> Iterator[list[Result]]:
-        printed = [] if self.printed is None else [self.printed]
-        merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_order)
-        for order, (first, *others) in groupby(merged, _order):
-            yield first + printed if others and printed and order == _order(printed) else first
+        printed = [] if self.printed is None else [replace(self.printed, place=self.printed.order)]
+        merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_place)
+        for place, (first, *others) in groupby(merged, _place):
+            yield first + printed if others and printed and place == _place(printed) else first
 
 
-def _order(results: list[Result]) -> int:
-    return results[0].order
+def _place(results: list[Result]) -> int:
+    return results[0].place
 
 
 def list_results(

@@ -31,6 +31,7 @@ from swarm.client.management.task_records import finished_tasks
 from swarm.client.program_end import fail_at_exit
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission, sample_of
+from swarm.client.reuse.expected_items import ExpectedGraph, latest_splits
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.session import WorkSession
     from swarm.client.reuse.saved_changes import SavedChanges
+    from swarm.wire.facts import Completion
 
 REASONS_MAX: Final = 10_000
 FINISHING_S: Final = 10.0
@@ -222,34 +224,29 @@ class GraphReuse:
 
     def _plan(self, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> None:
         mesh, job = self._mesh, self._job
-        specs = job.builder.pending_specs()
-        earlier.read_for(mesh, keys.of_runs)
-        runs = [run for key in keys.of_runs for run in earlier.untaken(key)]
-        check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
-        wanted = list(filter(job.table.is_wanted, range(len(specs))))
-        may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10
-        plan = Plan(
-            Graph(specs, keys.by_task, wanted, forced, may_lack_layers, self._is_asked), earlier, check
-        )
+        expected, plan = self._plan_with_items(earlier, forced, keys)
+        specs = expected.specs
         stored = CachedResults(mesh, job.job)
         needed = plan.settle(stored.has)
-        while not (self._is_dry or stored.adopt(needed)):
+        while not (self._is_dry or stored.adopt({expected.tasks[at]: one for at, one in needed.items()})):
             needed = plan.settle(stored.has)
         if self._updated is not None:
             self._updated.refuse_second_change({specs[task].name for task in plan.open})
         for task, report in plan.reports():
-            if why := job.builder.guard.take(task, report):
+            if why := job.builder.guard.take(expected.tasks[task], report):
                 raise GraphError(why)
         if self._is_dry:
             print_plan(plan, specs)
-        elif not self._offer(plan):
+        elif not self._offer(plan.take_offers(expected.tasks)):
             return
         by_reason: dict[str, list[int]] = {}
         for task, reason in itertools.islice(plan.reasons.items(), REASONS_MAX):
-            by_reason.setdefault(reason or "they had not succeeded, or are new", []).append(task)
+            by_reason.setdefault(reason or "they had not succeeded, or are new", []).append(
+                expected.tasks[task]
+            )
         if not job.is_named:  # which has the same content at each submission
             job.meta[NOT_REUSED] = by_reason
-        total = job.builder.run_count
+        total = expected.run_count()
         reasons = list(filter(None, plan.reasons.values()))
         line = reuse_line(total - len(plan.open), total, reasons, len(plan.open) - len(plan.reasons))
         if job.is_of_calls and total == 1:  # a loop may submit thousands
@@ -259,6 +256,32 @@ class GraphReuse:
         if len(plan.open) > len(plan.reasons) and job.is_graph and not self._is_dry:
             mesh.on_close.append(self._say_outcome)
 
+    def _plan_with_items(
+        self, earlier: EarlierRuns, forced: set[int], keys: TaskKeys
+    ) -> tuple[ExpectedGraph, Plan]:
+        """Match the job's tasks and the items that it expects, and let it tell the leader of those."""
+        builder = self._job.builder
+        specs = builder.pending_specs()
+        earlier.read_for(self._mesh, keys.of_runs)
+        expected = ExpectedGraph(specs, keys.by_task, latest_splits(specs, keys.by_task, earlier))
+        while other := expected.corrected(plan := self._match(expected, earlier, forced)):
+            expected = other
+        for root, payload in expected.roots().items():
+            builder.templates[root].payload = payload
+        return expected, plan
+
+    def _match(self, expected: ExpectedGraph, earlier: EarlierRuns, forced: set[int]) -> Plan:
+        mesh, job = self._mesh, self._job
+        own_keys = expected.own_keys()
+        earlier.read_for(mesh, own_keys)
+        runs = [run for key in own_keys for run in earlier.untaken(key)]
+        check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
+        wanted = [at for at, task in enumerate(expected.templates) if job.table.is_wanted(task)]
+        forced = {at for at, task in enumerate(expected.templates) if task in forced}
+        may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10
+        graph = Graph(expected.specs, expected.keys, wanted, forced, may_lack_layers, self._is_asked)
+        return Plan(graph, earlier, check)
+
     def _say_outcome(self, _cancel: bool) -> None:
         """Tell how many tasks were reused, now that it is known which inputs have come out the same."""
         job = self._job
@@ -266,12 +289,12 @@ class GraphReuse:
             with contextlib.suppress(SwarmError):
                 tasks = finished_tasks(self._mesh, job.job, of_graph=True)
                 count = sum([not task.origin.startswith(job.job) for _, task in tasks])
-                say(f"swarm: in the end, {count:,} of {job.builder.run_count:,} tasks were reused\n")
+                say(f"swarm: in the end, {count:,} of {job.counts[0]:,} tasks were reused\n")
 
-    def _offer(self, plan: Plan) -> bool:
+    def _offer(self, offers: list[Completion]) -> bool:
         """Send the offers, and return whether the attached node has passed them on."""
         with contextlib.suppress(Refused):  # it runs an earlier release
-            for rows in cut_rows([completion.to_wire() for completion in plan.take_offers()]):
+            for rows in cut_rows([completion.to_wire() for completion in offers]):
                 ask_patiently(self._mesh, "offer", {"job": self._job.job, "completions": rows})
             return True
         return False

@@ -13,7 +13,7 @@ after the client has seen results that were built on the old one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
@@ -131,12 +131,20 @@ class Plan:
         records = {index: offer.run.task.record for index, offer in self._offers.items()}
         return [(index, record.report) for index, record in records.items() if record and record.report]
 
-    def take_offers(self) -> list[Completion]:
-        """Return the successes for the leader. No later graph gets their runs."""
+    def offered(self, index: int) -> list[Output]:
+        """Return the outputs that are offered for a task, if any."""
+        return self._offers[index].run.task.outputs if index in self._offers else []
+
+    def take_offers(self, tasks: Sequence[int]) -> list[Completion]:
+        """Return the successes for the leader, given its numbers of the tasks.
+
+        No later graph gets their runs.
+        """
         completions = []
         for index, (run, condition) in self._offers.items():
             self._earlier.taken.add(run.task.origin)
-            completions.append(Completion(index, 1, REUSED, condition, 0.0, run.task.reused_outputs(), None))
+            outputs = run.task.reused_outputs()
+            completions.append(Completion(tasks[index], 1, REUSED, condition, 0.0, outputs, None))
         return completions
 
     def _is_there(

@@ -11,11 +11,15 @@ from swarm.serialization.serialize import Reference
 
 @final
 class Members(Reference):
-    """Stands for a group while a call is pickled; `number` is that of the slice, None for whole results."""
+    """Stands for a group while a call is pickled; `number` is that of the slice, None for whole results.
 
-    __slots__ = ("number", "references")
+    With `most`, its one reference is the join of a fan-out, and it has all further inputs up to so many.
+    """
 
-    def __init__(self, references: tuple[Reference, ...], number: int | None) -> None:
+    __slots__ = ("most", "number", "references")
+
+    def __init__(self, references: tuple[Reference, ...], number: int | None, most: int = 0) -> None:
+        self.most: Final = most
         self.references: Final = references
         self.number: Final = number
 

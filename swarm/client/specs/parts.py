@@ -149,7 +149,7 @@ class Inputs:
         if members not in self.groups:
             job, number = self._job, members.number
             found = [job.member_of(one, number) for one in members.references]
-            self.groups[members] = (len(self.sources), len(found), None)
+            self.groups[members] = (len(self.sources), members.most or len(found), None)
             self.sources += found
         return self.groups[members]
 

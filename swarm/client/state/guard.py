@@ -51,13 +51,22 @@ class StateGuard:
 
     Args:
         nodes: the task of each node, if the job is a graph.
-        task_name: returns the name of a task.
+        fan_outs: all tasks of the nodes that have several.
+        task_name, template_of: return the name of a task, and what stands for an item of a fan-out.
 
     Attributes:
         last: the function of the latest task.
     """
 
-    def __init__(self, nodes: Mapping[Hashable, int], task_name: Callable[[int], str]) -> None:
+    def __init__(
+        self,
+        nodes: Mapping[Hashable, int],
+        fan_outs: Mapping[Hashable, list[int]],
+        task_name: Callable[[int], str],
+        template_of: Callable[[int], int],
+    ) -> None:
+        self._fan_outs = fan_outs
+        self._template_of = template_of
         self.last: object = None
         self._graph: networkx.DiGraph[Any] | None = None
         self._is_used = False
@@ -108,10 +117,11 @@ class StateGuard:
             handle_record(told, lambda name: logging.getLogger(name).handlers)
             return ""
         runs = self._runs if isinstance(self._runs, list) else list(self._runs)
-        run = _run_of(task, runs)
+        template = self._template_of(task)
+        run = _run_of(template, runs)
         reasons = itertools.chain(
             (self._take_draw(task, run, *place, draw) for place, draw in told.draws.items()),
-            (self._take_change(task, run, variable, runs) for variable in sorted(told.changed) if run),
+            (self._take_change(template, run, variable, runs) for variable in sorted(told.changed) if run),
         )
         return next(filter(None, reasons), "")
 
@@ -171,11 +181,12 @@ class StateGuard:
             successors = [other for other in self._graph.succ.get(node, ()) if other not in searched]
             searched.update(successors)
             found += successors
-        return [self._nodes[node] for node in found[1:] if node in self._nodes]
+        return [self._fan_outs.get(node, [self._nodes[node]])[0] for node in found[1:] if node in self._nodes]
 
     @functools.cached_property
     def _node_of(self) -> dict[int, Hashable]:
-        return {task: node for node, task in self._nodes.items()}
+        first = {tasks[0]: node for node, tasks in self._fan_outs.items()}
+        return {task: node for node, task in self._nodes.items()} | first
 
 
 def _run_of(task: int, runs: list[_Run]) -> _Run | None:

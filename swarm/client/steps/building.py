@@ -1,7 +1,7 @@
 """From the nodes of a graph in the workspace to its steps.
 
-A function is added as it is without files. A command gets a `StepOrder`, and one that fans out becomes a task
-for each item or batch. The leader passes the files along the edges (`swarm.scheduler.jobs.layers`).
+A function is added as it is without files. A command gets a `StepOrder`, and one whose items are known
+becomes a task for each. The leader passes the files along the edges (`swarm.scheduler.jobs.layers`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm import builtins
 from swarm.client.jobs import tracing
-from swarm.client.jobs.graphs import Sources, naming_task, nodes_used
+from swarm.client.jobs.building.nested_tasks import nodes_used
+from swarm.client.jobs.graphs import Sources, naming_task
 from swarm.client.specs.environments import on_top_of, with_variables
 from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import at_level, changed, make_options
@@ -30,6 +31,7 @@ from swarm.wire.levels import LEVEL_0_10
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
+    from swarm.client.jobs.building.fan_outs import GraphFanOuts
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.graph_plans import GraphPlan
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
 
 ITEM_BYTES_MAX: Final = 1024**3
 """Of the files of fan-outs that travel as inputs, since the stores must hold all of those at once."""
+_ITEMS_ASSUMED: Final = 64
 _OF_STEPS: Final = {PASSES_FILES_VARIABLE: "1", AS_SUBMITTED_VARIABLE: "1"}
 
 
@@ -83,6 +86,8 @@ class Steps:
             self._used = {
                 key for work in built for key, is_first in nodes_used(work, works).items() if is_first
             }
+            edges = [edge for task in tasks for edge in task.edges]
+            self._used |= {edge.source for edge in edges if edge.is_each and not edge.is_order_only}
         peers = self._job.engine.session.peers if self._job.engine else []
         if self._is_checked and any(peer.is_untraced for peer in peers) and may_need_trace(tasks):
             built = list(built)
@@ -90,17 +95,34 @@ class Steps:
             tasks = tracing.in_turns(tasks, built) if self._mode == tracing.SERIAL else tasks
         return zip(tasks, built, strict=True)
 
-    def add(self, task: GraphTask, work: Call | Program, waits: Sources, is_kept: bool) -> Future[Any]:
-        """Add a node and return the future of its result; raises as `JobBuilder.add_task`."""
+    def is_in_turns(self) -> bool:
+        """Return whether no two tasks may run at once."""
+        return self._mode == tracing.SERIAL
+
+    def add(
+        self,
+        task: GraphTask,
+        work: Call | Program,
+        waits: Sources,
+        is_kept: bool,
+        fan_outs: GraphFanOuts | None,
+        item: int,
+    ) -> Future[Any]:
+        """Add a node and return the future of its result; raises as `JobBuilder.add_task`.
+
+        `item` is that of its `ItemWork`, or -1.
+        """
         builder = self._builder
         builder.may_slice &= self._mode != tracing.SERIAL
-        waits = self._with_unended_ancestors(task, waits)
+        waits = self._with_unended_ancestors(task, waits, fan_outs)
         is_command = isinstance(work, Program)
         # A submitted workflow has no program to print its results, so the records of its functions say more.
         is_plain = not is_command and (self._job.is_graph or task.is_replay())
-        if (is_plain or self._why_outside(work)) and not task.fans_out():
+        if (not is_command and (is_plain or self._why_outside(work))) or (
+            self._why_outside(work) and not task.fans_out()
+        ):
             return builder.add_task(work, waits, self._batch)
-        from swarm.client.steps.fan_out import fan_out  # graphs of functions need none of it
+        from swarm.client.steps.fan_out import fan_out, takes_item  # graphs of functions need none of it
 
         order = StepOrder(
             step=task.name(),
@@ -108,14 +130,16 @@ class Steps:
             is_compared=work.options.validation is not None,
             is_serial=self._mode == tracing.SERIAL,
             is_stacked=True,
+            is_chained=fan_outs is not None and fan_outs.is_chained(task),
         )
         with naming_task(task.key):
             if why := self._why_outside(work):
                 raise GraphError(f"it has {why}, so it cannot fan out; leave out one of them")
-            work = replace(work, name=task.name(), options=at_level(work.options, LEVEL_0_10))
-            items = fan_out(task.attributes, work, order, self._workspace, len(waits))
-        futures = self._add_items(items, waits)
-        self._command_count += len(futures) if is_command else 0
+            name = task.name() if item < 0 else work.name
+            work = replace(work, name=name, options=at_level(work.options, LEVEL_0_10))
+            items = fan_out(task, work, order, self._workspace, item >= 0)
+        futures = self._add_items(items, waits, item if is_command and takes_item(task, work) else -1)
+        self._command_count += (len(futures) if item < 0 else _ITEMS_ASSUMED) if is_command else 0
         if len(futures) == 1:
             return futures[0]
         builder.fan_outs[task.key] = [future.task for future in futures]
@@ -141,21 +165,30 @@ class Steps:
 
             note_left_out(job, plan.graph)
 
-    def _with_unended_ancestors(self, task: GraphTask, waits: Sources) -> Sources:
+    def _with_unended_ancestors(
+        self, task: GraphTask, waits: Sources, fan_outs: GraphFanOuts | None
+    ) -> Sources:
         """Let a task that allows a failure wait for the commands behind it, which may still write files."""
-        sources = [edge.source for edge in task.edges if edge.allows_failure]
+        sources = [edge.source for edge in task.edges if edge.allows_failure and not edge.is_each]
         if not (sources and self._commands) or self._mode == tracing.SERIAL:  # a chain has one parent
             return waits
         import networkx  # the plan has loaded it
 
         assert self._plan is not None, "`begin` comes first"
         nodes = {node for source in sources for node in networkx.ancestors(self._plan.graph, source)}
-        commands = {index for node in nodes & self._commands for index in self._builder.tasks_of(node)}
+        ends_of = fan_outs.ends_of if fan_outs else self._builder.tasks_of
+        commands = {
+            index
+            for node in sorted(nodes & self._commands, key=self._builder.nodes.__getitem__)
+            for index in ends_of(node)
+        }
         commands -= {index for index, _ in waits}
         self._builder.tolerated |= commands
         return (*waits, *[(index, 0) for index in sorted(commands)])
 
-    def _add_items(self, items: list[tuple[Call | Program, StepOrder]], waits: Sources) -> list[Future[Any]]:
+    def _add_items(
+        self, items: list[tuple[Call | Program, StepOrder]], waits: Sources, item: int
+    ) -> list[Future[Any]]:
         builder = self._builder
         tolerated = builder.tolerated
         builder.may_slice = False
@@ -163,7 +196,7 @@ class Steps:
         for work, order in items:
             before = [future.task for future in futures[-1:] if order.is_serial]
             builder.tolerated = tolerated.union(before)
-            extend = functools.partial(self._extend, order, isinstance(work, Program))
+            extend = functools.partial(self._extend, order, isinstance(work, Program), item)
             futures.append(
                 builder.add_task(work, (*waits, *[(task, 0) for task in before]), self._batch, extend)
             )
@@ -171,9 +204,11 @@ class Steps:
         return futures
 
     def _extend(
-        self, order: StepOrder, is_program: bool, payload: bytes, inputs: Inputs
+        self, order: StepOrder, is_program: bool, item: int, payload: bytes, inputs: Inputs
     ) -> tuple[bytes, list[Data]]:
-        whole = order._replace(input_count=len(inputs.sources))
+        whole = order._replace(
+            input_count=len(inputs.sources), item_input=inputs.add((item, 0)) if item >= 0 else -1
+        )
         content = self._content_of(order.file) if order.file else None
         return whole.added_to(payload, is_program), [content] if content else []
 

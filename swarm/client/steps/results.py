@@ -84,7 +84,7 @@ class StepResults:
         source = self.source_of(files.step[1])
         records = self._parse(source if isinstance(source, bytes) else source.read_bytes())
         is_reused = (files.job, files.task) in self._reused
-        return [_placed(record, files.order, files.name, is_reused) for record in records]
+        return [_placed(record, files.place, files.name, is_reused) for record in records]
 
     def changes(self, steps: list[Result]) -> list[list[Change]]:
         """Return those of each of some tasks, which are in order.
@@ -134,11 +134,11 @@ class StepResults:
         if isinstance(source, bytes) and freed_size(source):
             raise LayerFreed(f"the files of task {files.name!r} are no longer stored; run it again")
         changes = layers.layer_untrusted(source)
-        return [one._replace(order=(files.order, one.order[1])) for one in changes] if is_stacked else changes
+        return [one._replace(order=(files.place, one.order[1])) for one in changes] if is_stacked else changes
 
     def graph_records(self, listing: Listing) -> list[StepRecord]:
         """Return the records of all ended tasks of a graph, with their edges, for `missing_edges`."""
-        steps = {outputs[-1].order: outputs[-1] for outputs in listing if outputs[-1].step}
+        steps = {outputs[-1].place: outputs[-1] for outputs in listing if outputs[-1].step}
         found: dict[int, EndedTask] = {}
         for job, order_of in listing.orders():  # a retry comes before the job that it goes on from
             rows = self._opened.call("outcomes", {"job": job, "steps": True}, ASK_TIMEOUT_S)

@@ -21,13 +21,15 @@ class StepOrder(NamedTuple):
 
     Attributes:
         step, is_shown, for_files: as in `StepRecord`.
-        batches, item: if the node matches `for_files`, how many tasks share the items, and which this is.
-        values, columns: then the rows of ``for_each``, and the names of their columns.
+        item_input: the position of the input that fills the placeholders of its command, -1 for none.
+        is_chained: whether some tasks follow it and not the other items of its step.
         is_compared: its outputs have to be equal on all nodes, as for a quorum.
         file: the submitted file that is its item. An input behind its `input_count` own ones has the content.
-        is_serial: each item of its batch sees the files of those before it.
+        is_serial: it sees the files of all tasks before it.
         is_stacked: False for a numbered step, whose layers are inputs that its client has chosen.
         action, number, parents, layer_count, has_earlier_runs, sibling_count: of a numbered step.
+        batches, item: if such a step matches `for_files`, how many tasks share the items, and which this is.
+        values, columns: then the rows of ``for_each``, and the names of their columns.
     """
 
     action: int = RUN
@@ -48,6 +50,8 @@ class StepOrder(NamedTuple):
     sibling_count: int = 0
     is_stacked: bool = False
     input_count: int = 0
+    item_input: int = -1
+    is_chained: bool = False
 
     def added_to(self, payload: bytes, is_program: bool) -> bytes:
         """Return a payload with this order. It stays a pickle, or a program's map."""
@@ -55,6 +59,21 @@ class StepOrder(NamedTuple):
         ending = packed + len(packed).to_bytes(4, "little") + STEP_MARK
         described: Any = unpack_untrusted(payload) if is_program else None
         return pack({**described, "step": ending}) if is_program else payload + ending
+
+
+class ItemRow(NamedTuple):
+    """An item of a command with ``for_files`` or ``for_each``.
+
+    Attributes:
+        file: "" for none.
+        values, columns: its row of ``for_each``, and the names of those.
+        number: from 1 if the command has ``{#}``, else 0: an item that only moves is reused.
+    """
+
+    file: str
+    values: tuple[str, ...]
+    columns: tuple[str, ...]
+    number: int
 
 
 def split_order(payload: bytes, is_program: bool) -> tuple[bytes, StepOrder]:

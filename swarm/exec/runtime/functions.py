@@ -256,6 +256,12 @@ class PythonRunner:
                 return [[digest_of(data), len(data), ENCODING_PICKLE, data]], False
         labels = call.labels if isinstance(call, Labelled) else ()
         writer = OutputWriter(self._store, attempt.stem, attempt.digest_key)
+        if output_count > 1:
+            from swarm.exec.runtime.steps.splitting import Split  # most executors need none of it
+
+            if isinstance(result, Split):
+                dump = functools.partial(_dumped, attempt.name, "")
+                return [output.to_wire() for output in result.outputs(dump, writer)], False
         outputs, has_staged = _keep_all(attempt.name, result, output_count, labels, writer)
         return [output.to_wire() for output in outputs], has_staged
 

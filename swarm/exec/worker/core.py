@@ -72,6 +72,7 @@ from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
 from swarm.wire.facts import Failure, Output, digest_of_inputs
 from swarm.wire.live import STREAMS_MAX
 from swarm.wire.messages import (
+    ENCODING_ITEMS,
     ENCODING_SNAPSHOT,
     INLINE_SIZE_MIN,
     KIND_COMPARISON,
@@ -333,7 +334,8 @@ class ExecCore:
             return outputs
         stored = list(outputs)
         for number, output in enumerate(outputs):
-            if output.data is not None and output.size > above_bytes and output.encoding != ENCODING_SNAPSHOT:
+            is_read = output.encoding in (ENCODING_SNAPSHOT, ENCODING_ITEMS)
+            if output.data is not None and output.size > above_bytes and not is_read:
                 self._effects.append(SpillObject((assignment.job, assignment.task, number), output.data))
                 stored[number] = output.bare()
         return stored

@@ -23,8 +23,12 @@ def leaf_inputs(job: Job, task: Task) -> list[int]:
         return inputs
     flat: list[int] = []
     for position in range(0, len(inputs), 2):
-        is_group = inputs[position] in job.groups
-        flat.extend(job.tasks[inputs[position]].spec.inputs if is_group else inputs[position : position + 2])
+        if inputs[position] not in job.groups:
+            flat.extend(inputs[position : position + 2])
+        elif inputs[position] in job.fan_outs.templates:
+            flat.extend(leaf_inputs(job, job.tasks[inputs[position]]))
+        else:
+            flat.extend(job.tasks[inputs[position]].spec.inputs)
     return flat
 
 

@@ -62,12 +62,13 @@ from swarm.scheduler.jobs.task_states import (
     WAITING,
     Task,
 )
-from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.jobs.task_table import ITEMS_PART, TaskTable
 from swarm.scheduler.records.borrowed_calls import BorrowedCalls
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import REUSED, Completion, Failure, Output
+from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import (
     COMMANDS,
     DIGEST_KEY,
@@ -80,7 +81,14 @@ from swarm.wire.job_part import (
     TaskSpec,
     data_output_untrusted,
 )
-from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, ERROR_DEPENDENCY, KIND_DATA, KIND_GROUP
+from swarm.wire.messages import (
+    ENCODING_GROUP,
+    ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
+    ERROR_TASK,
+    KIND_DATA,
+    KIND_GROUP,
+)
 from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.wire.step_outputs import has_step_outputs, is_complete, may_lack_edge
 
@@ -89,6 +97,9 @@ VERDICT_FAILED: Final = "failed"
 VERDICT_CANCELLED: Final = "cancelled"
 VERDICTS: Final = (VERDICT_DONE, VERDICT_FAILED, VERDICT_CANCELLED)
 SAFEKEEPING: Final = "its large results are being written to disk"
+OTHER_ITEMS: Final = (
+    "it has run again after a node was lost, and has found other items than before; submit the job again"
+)
 UNPACKED_BYTES_MAX: Final = 16 * 1024 * 1024
 """Fewer tasks stay unpacked where their payloads would take more: each is a copy of bytes in the record."""
 
@@ -136,7 +147,9 @@ class Job:
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_steps, has_numbered_steps: whether its meta has `COMMANDS` or `STEPS`, and the latter.
         has_layers: whether a task has written files that the leader passes on.
-        layers: see there.
+        layers, fan_outs: see there.
+        due_roots: the roots of fan-outs that are READY, and whose items `expansion` has yet to add.
+        ahead_of_items: by task, the completions of items that do not exist, and may never.
         has_pinned: whether some of its tasks are pinned to a node.
         lent: the data that its client can send again -> whether it is due for replicas.
         home, is_attached: the nodes on its submitter's machine, and whether the submitter still waits there.
@@ -203,7 +216,6 @@ class Job:
         self.has_steps = False
         self.has_numbered_steps = False
         self.has_layers = False
-        self.layers: Final = Layers()
         self.retry_of = b""
         self.shift = 0
         self.owner = b""
@@ -215,6 +227,10 @@ class Job:
         self.is_abandoned = False
         self._parts: dict[int, tuple[int, int, bytes]] = {}
         self.tasks = TaskTable([], self._parts, job)
+        self.fan_outs: Final = self.tasks.fan_outs  # only sessions get other tables, and they have none
+        self.layers: Final = Layers(self.fan_outs)
+        self.due_roots: Final[dict[int, bool]] = {}
+        self.ahead_of_items: Final[dict[int, list[Completion]]] = {}
         self.unpacked_max = unpacked_max
         self.slice_tasks = slice_tasks
         self.slots = 1.0
@@ -439,7 +455,7 @@ class Job:
         if isinstance(keys, bytes) and len(self.keys) == first * DIGEST_SIZE and first < KEYS_MAX:
             self.keys.extend(keys)
         self.task_count += len(part.tasks)
-        tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks)]
+        tasks = [self._new_task(first + at, spec) for at, spec in enumerate(part.tasks)]
         self._add_tasks(number, tasks, estimates)
         self.tasks.repack(mark)
         if tasks and part.blob:
@@ -452,6 +468,57 @@ class Job:
         if is_behind or self._is_crowded():
             for task in tasks:
                 self.tasks.pack(task)
+
+    def _new_task(self, index: int, spec: TaskSpec) -> Task:
+        is_template = TEMPLATE_TAG in spec.options.tags and not self.is_session
+        return Task(index, self.fan_outs.add(index, spec) if is_template else spec)
+
+    def add_items(self, tasks: list[Task], estimates: Estimates) -> None:
+        """Add tasks of a fan-out, each behind its inputs, and make them members of their joins."""
+        mark = self.tasks.mark()
+        self.task_count = max(self.task_count, max([task.index for task in tasks]) + 1)
+        self._parts[ITEMS_PART] = (self.fan_outs.first, self.task_count, b"")
+        for task in tasks:
+            for index in self.fan_outs.joins[self.fan_outs.template_of(task.index)]:
+                self._join(self.tasks[index], task)
+        self._add_tasks(ITEMS_PART, tasks, estimates)
+        self.tasks.repack(mark)
+        self.changed = True
+        if self.tasks.packed_unfinished > 0 or self._is_crowded():
+            for task in tasks:
+                self.tasks.pack(task)
+
+    def _join(self, join: Task, member: Task) -> None:
+        join.spec.inputs.extend([member.index, 0])
+        join.waiting_count += 1
+        member.dependents.append(join.index)
+        member.consumers_left += 1 if join.is_consuming() else 0
+        if join.spec.options.tolerated:
+            self._tolerated[join.index][member.index] = True
+
+    def close_fan_out(self, root: Task) -> None:
+        """Take that all items of a root exist: its joins wait for those alone, if there are any."""
+        for column in self.fan_outs.columns_of(root.index):
+            template = self.tasks[column]
+            for index in self.fan_outs.joins[column]:
+                join = self.tasks[index]
+                if len(join.spec.inputs) > 2:
+                    del join.spec.inputs[:2]
+                    template.dependents.remove(index)
+                    template.consumers_left -= 1 if join.is_consuming() else 0
+                    self._unblock(index)
+        self._ready_groups.append(root)
+        self._finish_groups()
+
+    def lacks(self, index: int) -> bool:
+        """Return whether a task may still come, with a part or as an item."""
+        return index >= self.task_count or (self.fan_outs.is_item(index) and index not in self.tasks)
+
+    def key_of(self, index: int) -> bytes:
+        """Return the key of a task, b"" if it has none."""
+        start = self.fan_outs.template_of(index) * DIGEST_SIZE
+        key = bytes(self.keys[start : start + DIGEST_SIZE])
+        return self.fan_outs.key_of(index, key) if key and self.fan_outs.is_item(index) else key
 
     def _is_crowded(self) -> bool:
         return self._unfinished() - self.tasks.packed_unfinished > self.unpacked_max
@@ -660,8 +727,9 @@ class Job:
             source = self.tasks[producer]
             if source.state != DONE:
                 task.waiting_count += 1
-            if source.state in (FAILED, CANCELLED) or (task.is_data and producer in self.groups):
-                broken = source  # groups do not nest
+            is_nested = task.is_data and producer in self.groups and task.index not in self.fan_outs.templates
+            if source.state in (FAILED, CANCELLED) or is_nested:  # only templates may take groups
+                broken = source
         if task.is_final():  # such a producer could not be made again
             return
         is_over = self.verdict != "" and not self.is_reloaded
@@ -738,6 +806,9 @@ class Job:
         if expected != completion.inputs_digest:
             self._leave_running(task)
             return False
+        if self.fan_outs.lists and self.fan_outs.has_other_items(task.index, outputs):
+            self.fail(task, Failure(ERROR_TASK, "", OTHER_ITEMS))
+            return False
         self._win(task, completion, outputs, is_holder)
         return True
 
@@ -784,6 +855,9 @@ class Job:
         """Let the READY groups be DONE. That waits while tasks are added, whose counts are not made yet."""
         while self._ready_groups and not self._is_linking:
             group = self._ready_groups.pop()
+            if group.state == READY and self.fan_outs.lacks_items(group.index):
+                self.due_roots[group.index] = True
+                continue
             digest = expected_inputs_digest(self.tasks, group) if group.state == READY else None
             if digest is not None:
                 self.transition(group, DONE)
@@ -791,6 +865,7 @@ class Job:
                 group.lost = None
                 group.outputs = [Output(digest, 0, ENCODING_GROUP, b"")] * group.spec.output_count
                 self.groups[group.index] = {}
+                self.layers.note_group(group)
                 self._tell_dependents(group)
                 self.release_if_idle(group)
 
@@ -1045,7 +1120,7 @@ class Job:
 
     def free_layers(self) -> None:
         """Free the versions of files that no task can need."""
-        if self.has_layers and self.has_all_parts():
+        if self.has_layers and self.has_all_parts() and not self.fan_outs.templates:  # readers may be to come
             self.layers.free(self.tasks)
 
     def unkeep(self, task: Task) -> None:
@@ -1087,15 +1162,16 @@ class Job:
     def _is_for_retry(self, task: Task) -> bool:
         """Return whether a stored result is the input of a failed task, for a retry or `swarm debug`.
 
-        In a script's graph, the inputs of cancelled tasks stay too.
+        In a script's graph, or one with fan-outs, the inputs of cancelled tasks stay too.
         """
-        if not (self.keys or self.failed) or self.is_session or task.has_data():
+        has_keys = len(self.keys) > 0 or len(self.fan_outs.templates) > 0
+        if not (has_keys or self.failed) or self.is_session or task.has_data():
             return False
         for index in task.dependents:
             readers = list(self.tasks[index].dependents) if self.failed and index in self.groups else [index]
             for reader in readers:
                 state = self.tasks.state_of(reader)
-                if state == FAILED or (state != DONE and len(self.keys) > 0):
+                if state == FAILED or (state != DONE and has_keys):
                     return True
         return False
 
@@ -1162,4 +1238,4 @@ class Job:
     def is_complete(self) -> bool:
         """Return whether all parts are here and every task is final."""
         has_ended = self.has_all_parts() or self.is_cancelled or (self.fails_whole and self.failed > 0)
-        return has_ended and not self._unfinished()
+        return has_ended and not (self._unfinished() or self.due_roots)

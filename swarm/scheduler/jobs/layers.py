@@ -20,6 +20,7 @@ from swarm.scheduler.jobs.task_graph import expected_inputs_digest, own_inputs, 
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.facts import Output
+from swarm.wire.fan_outs import FanOuts
 from swarm.wire.job_part import TaskSpec
 from swarm.wire.layer_views import Entries, LayerIndex, index_untrusted, is_met, positions_in
 from swarm.wire.messages import ENCODING_STACK
@@ -65,7 +66,8 @@ class Layers:
         dropped: the task, output and holders of each layer that was freed; the scheduler tells the holders.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, fan_outs: FanOuts) -> None:
+        self._fan_outs: Final = fan_outs
         self.absent = 0
         self.is_flat = False
         self.dropped: list[tuple[int, int, list[NodeId]]] = []
@@ -128,12 +130,16 @@ class Layers:
         if task.index in self._stacks:
             self._stacks[task.index] = None
 
+    def note_group(self, group: Task) -> None:
+        """Take that a group is DONE: it passes on the layers of its members."""
+        self._stacks[group.index] = None
+
     def digest_for(self, tasks: TaskTable, task: Task, claimed: bytes) -> bytes | None:
         """Return `expected_inputs_digest` with a task's layers, in the form of `claimed` if that fits."""
         stack = self.stack_of(tasks, task)
         expected = expected_inputs_digest(tasks, task, [stack.digest()] if stack.layers else [])
         if claimed and claimed != expected:  # a flat order counts each layer
-            digests = [self._layers[index].digest for index in positions_in(stack.layers)]
+            digests = [self._layers[index].digest for index in self._index.from_top(stack.layers)]
             if claimed == expected_inputs_digest(tasks, task, digests[::-1]):
                 return claimed
         return expected
@@ -197,7 +203,7 @@ class Layers:
             index = index_untrusted(outputs[-2].record)
         except DecodeError:
             self._unindexed |= bit
-        self._index.put(task, index)
+        self._index.put(task, index, self._fan_outs.place_of(task))
         return index
 
     def _with_bulk(self, names: Entries, layers: int) -> list[int]:
@@ -263,13 +269,14 @@ class Layers:
         flat: list[int] = []
         deliveries: list[Delivery] = []
         new = stack.layers & ~stack.hidden & ~whole | stack.hidden & ~rests
-        for index in reversed(list(positions_in(new))):
+        for index in reversed(list(self._index.from_top(new))):
             layer = self._layers[index]
             number = layer.number + (stack.hidden >> index & 1)
             outputs = tasks[index].outputs
             assert outputs is not None, "no layer is lacking"
             flat.extend([index, number])
-            deliveries.append(Delivery(index, layer.height, layer.token, outputs[number].digest))
+            place = self._index.place_of(index)
+            deliveries.append(Delivery(index, layer.height, layer.token, outputs[number].digest, place))
         if self.is_flat or not stack.layers:
             return None, flat
         data = packed_stack(stack, deliveries)
@@ -292,7 +299,7 @@ class Layers:
                 waiting.extend(own_inputs(tasks[index])[::2])
         stack = self._shown_as(Stack(layers))
         flat: list[int] = []
-        for index in reversed(list(positions_in(layers))):
+        for index in reversed(list(self._index.from_top(layers))):
             flat.extend([index, self._layers[index].number + (stack.hidden >> index & 1)])
         return flat
 

@@ -36,7 +36,7 @@ DIGESTS_MAX: Final = KEYS_MAX
 def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
     """Return whether the run of a function is over; to be asked when all nodes have reported."""
     job = jobs.get(caller[0])
-    if job is None or caller[1] >= job.task_count:
+    if job is None or job.lacks(caller[1]):
         return False  # not known yet, or no more: the session ends as others do that nobody watches
     task = job.tasks.get(caller[1])
     return task is None or caller[2] not in task.running

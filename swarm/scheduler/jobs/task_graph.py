@@ -6,7 +6,7 @@ from typing import Final
 
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
-from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.jobs.task_table import ITEMS_PART, TaskTable
 from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.failed_inputs import digest_of_failure
 from swarm.wire.job_part import JobPart
@@ -134,7 +134,11 @@ def missing_output(tasks: TaskTable, part: JobPart) -> str:
 
 
 def told_failure(task: Task) -> Completion:
-    """Return the completion by which watchers learn of a failed task."""
+    """Return the completion by which watchers learn of a failed task.
+
+    That of an item has its name in place of the digest of inputs, since no client has submitted it.
+    """
     assert task.failure is not None, "a failed task has a failure"
     attempt = max(task.attempts, 1)
-    return Completion(task.index, attempt, task.ran_on, b"", task.duration_s, None, task.failure)
+    name = task.spec.name.encode() if task.part == ITEMS_PART else b""
+    return Completion(task.index, attempt, task.ran_on, name, task.duration_s, None, task.failure)

@@ -28,12 +28,15 @@ from swarm.scheduler.jobs.task_pages import (
 )
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, READY, WAITING, Task
 from swarm.wire.codec import pack
-from swarm.wire.job_part import PartRows
+from swarm.wire.fan_outs import FanOuts
+from swarm.wire.job_part import PartRows, TaskSpec
 
 ANY: Final = selector(list(range(CANCELLED + 1)))
 OPEN_PAGES_MAX: Final = 32
 """So many pages of finished tasks, the last that were used, stay uncompressed."""
 READERS_MAX: Final = 256
+ITEMS_PART: Final = INDEX_MAX
+"""Stands for the part of the tasks that follow from fan-outs."""
 _STATES: Final = bytes([flags & STATE_MASK for flags in range(256)])
 
 
@@ -43,6 +46,7 @@ class TaskTable:
 
     Attributes:
         job: whose tasks they are.
+        fan_outs: have the specs of the tasks of `ITEMS_PART`.
         parts: number -> (first index, last index + 1, bytes) of the parts from which specs are read again.
         packed_count, packed_unfinished: how many tasks are packed, and how many of those are not final.
         packed_bytes: inline outputs of packed tasks that were not released.
@@ -55,6 +59,7 @@ class TaskTable:
     ) -> None:
         self.job: Final = job
         self.parts: Final = {} if parts is None else parts
+        self.fan_outs: Final = FanOuts()
         self._readers: Final[dict[int, PartRows]] = {}
         self._pages: Final[dict[int, Page]] = {}
         self._open: Final[dict[int, bool]] = {}
@@ -209,7 +214,7 @@ class TaskTable:
         """Return the first index from `first` on whose part may have a task of this name."""
         encoded = pack(name)
         for start, stop, blob in self.parts.values():
-            if start <= first < stop and encoded not in blob:
+            if start <= first < stop and blob and encoded not in blob:
                 first = stop
         return first
 
@@ -252,16 +257,20 @@ class TaskTable:
             self._count_packed(task, 1)
 
     def _unpack(self, page: Page, index: int) -> Task:
-        number = page.row(index & PAGE_MASK)[4]
-        if number not in self._readers:
-            if len(self._readers) >= READERS_MAX:
-                self._readers.clear()
-            self._readers[number] = PartRows(self.parts[number][2])
-        task = page.read(index, self._readers[number].spec(index))
+        task = page.read(index, self._spec_of(index, page.row(index & PAGE_MASK)[4]))
         task.job = self.job
         self._packable.append(task)
         self._count_packed(task, -1)
         return task
+
+    def _spec_of(self, index: int, part: int) -> TaskSpec:
+        if part == ITEMS_PART:
+            return self.fan_outs.spec(index)
+        if part not in self._readers:
+            if len(self._readers) >= READERS_MAX:
+                self._readers.clear()
+            self._readers[part] = PartRows(self.parts[part][2])
+        return self._readers[part].spec(index)
 
     def _count_packed(self, task: Task, sign: int) -> None:
         WORK.units += 1

@@ -60,7 +60,10 @@ class Completions:
         job_id = job.job
         if not job.may_run(completion.task):
             return
-        if completion.task >= job.task_count:
+        if job.lacks(completion.task) and job.fan_outs.templates and job.has_all_parts():
+            job.ahead_of_items.setdefault(completion.task, []).append(completion)
+            return
+        if job.lacks(completion.task):
             self._pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)

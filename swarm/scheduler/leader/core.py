@@ -610,6 +610,9 @@ class Scheduler:
             job = self.jobs.get(job_id)
             if job is not None and not job.is_loading:
                 self._completions.restore_results(job, now)
+                if job.due_roots:
+                    self._takeover.expand(job)
+                    self._completions.apply_unblocked(job, now)
                 if self.pending.has(job_id):
                     list(self._takeover.apply_pending(job))
                 self._intake.apply_intents(job, now)
@@ -652,7 +655,7 @@ class Scheduler:
         self.results.note_released(job)
         self._components.spares.hold_back(job)
         self.dispatcher.release_idle(job)
-        if job.has_more_to_pack():
+        if job.has_more_to_pack() or (job.due_roots and job.has_all_parts()):
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
 
     # Time and effects

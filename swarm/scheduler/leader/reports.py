@@ -91,7 +91,7 @@ def take_beside(
     unknown: list[Found] = []
     for found in attempts_untrusted(sender, body, True):
         job = jobs.get(found.job)
-        if job is None or found.task >= job.task_count:
+        if job is None or job.lacks(found.task):
             unknown.append(found)
         if worker is None or not worker.set_beside(found.key()):
             continue

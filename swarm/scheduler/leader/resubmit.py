@@ -11,13 +11,15 @@ same tasks in the same order. What has to run again is
 Every other task becomes data: its first output where something that runs again needs that, else no bytes.
 Data has one output, so further outputs that are needed become data tasks in front of all the others, whose
 numbers shift by as many. Kept results stay with the old job, which the new one names in ``retry_of``.
+
+The items of fan-outs become ordinary tasks, and all tasks are then numbered in the order of their places.
 """
 
 from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, NODE_ID_SIZE, short
+from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_graph import is_available, own_inputs
 from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
@@ -27,16 +29,27 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import pack
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.failed_inputs import digest_of_failure
+from swarm.wire.fan_outs import FAN_OUTS, places_in
 from swarm.wire.job_part import (
     COMMANDS,
     STEPS,
     JobPart,
+    TaskOptions,
     TaskSpec,
     data_payload,
     has_record,
     options_untrusted,
 )
-from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, ENCODING_STEP, KIND_DATA, KIND_PROGRAM
+from swarm.wire.messages import (
+    ENCODING_ITEMS,
+    ENCODING_MEMBER,
+    ENCODING_RAW,
+    ENCODING_STEP,
+    KIND_DATA,
+    KIND_FOREIGN,
+    KIND_GROUP,
+    KIND_PROGRAM,
+)
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.wire.stacks import as_rest, is_freed
@@ -59,6 +72,7 @@ class _Plan:
 
     Attributes:
         left: how many tasks have not been looked at.
+        order, ranks: the tasks by their places, and if there are items, the position of each in that.
         revisits: tasks to look at once more, because their marks have changed.
         marks: for each task, _RUNS, _NEEDED if something that runs again needs its first output, and _STALE
             if it rests on a recomputed result.
@@ -68,9 +82,12 @@ class _Plan:
         lost: the name of an argument that is needed and lost, "" for none.
     """
 
-    def __init__(self, count: int, may_split: bool) -> None:
-        self.left, self.may_split = count, may_split
-        self.marks: Final = bytearray(count)
+    def __init__(self, job: Job, may_split: bool) -> None:
+        self.left, self.may_split = job.task_count, may_split
+        self.marks: Final = bytearray(job.task_count)
+        places = places_in(job.fan_outs.places(job.task_count)) if job.fan_outs.lists else {}
+        self.order: Final = list(places) or range(job.task_count)
+        self.ranks: Final = {index: rank for rank, index in enumerate(places)}
         self.revisits: Final[list[int]] = []
         self.further: dict[tuple[int, int], bool] = {}
         self.runs, self.lost = 0, ""
@@ -88,12 +105,16 @@ class _Plan:
                 self._look_at(job, job.tasks[self.revisits.pop()], records)
             else:
                 self.left -= 1
-                self._look_at(job, job.tasks[self.left], records)
+                if self.left in job.tasks:
+                    self._look_at(job, job.tasks[self.left], records)
             job.tasks.repack(mark)
             if self.is_made():
                 self.further = {one: True for one in sorted(self.further) if not self.marks[one[0]] & _RUNS}
 
     def _look_at(self, job: Job, task: Task, records: JobRecords) -> None:
+        if _is_left_out(job, task.index):
+            return
+        task = _as_submitted(job, task)
         spec, marks = task.spec, self.marks[task.index]
         is_open = task.state != DONE or task.index == self.forced
         is_new = not marks & _RUNS and (is_open or self._is_lost(job, task, records))
@@ -107,7 +128,7 @@ class _Plan:
             return
         self.marks[task.index] |= _RUNS
         self.runs += 0 if task.is_data else 1
-        self.lost = spec.name if spec.kind == KIND_DATA else self.lost
+        self.lost = spec.name if spec.kind == KIND_DATA or _has_items(job, task.index) else self.lost
         if spec.function >= 0:
             self._need(spec.function, 0)
         inputs = own_inputs(task) + job.layers.of_ended(job.tasks, task)
@@ -134,9 +155,44 @@ class _Plan:
             find = available_input if is_needed else available_output
             if is_wanted and (is_void or find(job, task, number, records) is None):
                 return True
-            if is_needed and number and not self.may_split:
+            if is_needed and number and not (self.may_split and _is_plain(task, number)):
                 return True
         return False
+
+
+def _is_expanded(job: Job, template: int) -> bool:
+    items = job.fan_outs.lists.get(job.fan_outs.roots[template])
+    return items is not None and items.is_made() and items.made > 0
+
+
+def _has_items(job: Job, index: int) -> bool:
+    """Return whether a task is the split of items that are ordinary tasks now, and would not follow it."""
+    templates = job.fan_outs.templates
+    return any(
+        [templates[root].inputs[0] == index and _is_expanded(job, root) for root in job.fan_outs.lists]
+    )
+
+
+def _is_left_out(job: Job, index: int) -> bool:
+    """Return whether a task is a column whose items all exist, or an item of another column."""
+    column = job.fan_outs.template_of(index)
+    return column in job.fan_outs.joins and _is_expanded(job, column) == (column == index)
+
+
+def _as_submitted(job: Job, task: Task) -> Task:
+    """Return a task, but a template in place of its group if the new job has to find its items."""
+    spec = job.fan_outs.templates.get(task.index)
+    if spec is None or _is_expanded(job, task.index):
+        return task
+    template = Task(task.index, spec, task.state)
+    template.is_data = spec.kind == KIND_FOREIGN
+    template.dependents = task.dependents
+    return template
+
+
+def _is_plain(task: Task, number: int) -> bool:
+    """Return whether an output is of use without the other ones, unlike a table."""
+    return task.outputs is None or task.outputs[number].encoding != ENCODING_ITEMS
 
 
 def again(
@@ -184,10 +240,10 @@ def again(
     sources: list[object] = []
     size, mark = 0, job.tasks.mark()
     for place in range(first, len(further) + len(job.tasks)):
-        source = further[place] if place < len(further) else (place - len(further), 0)
+        source = further[place] if place < len(further) else (plan.order[place - len(further)], 0)
         task = job.tasks[source[0]]
         if plan.marks[task.index] & _RUNS:
-            specs.append(_shifted(job, task, places))
+            specs.append(_shifted(job, _as_submitted(job, task), places, plan))
         else:
             output = available_input(job, task, source[1], records) if plan.is_needed(*source) else None
             payload = _NOTHING if output is None else data_payload(output)
@@ -215,6 +271,7 @@ def again(
                 STEPS,
                 COMMANDS,
                 PAYLOAD_KEY,
+                FAN_OUTS,
             ]
         },
         "total": job.counts()[0],
@@ -231,7 +288,7 @@ def _plan_of(job: Job, may_split: bool, is_first_page: bool) -> _Plan:
     plan = job.retry_plan
     if isinstance(plan, _Plan) and plan.may_split == may_split and not (is_first_page and plan.is_made()):
         return plan
-    made = job.retry_plan = _Plan(len(job.tasks), may_split)
+    made = job.retry_plan = _Plan(job, may_split)
     return made
 
 
@@ -272,7 +329,7 @@ def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool 
             facts = records.facts_of(job.job).of_task(index)
             made = [with_data(one, at, facts).to_wire() for at, one in enumerate(outputs)]
             row[6] = _inputs_of(job, task)
-            row.extend([bytes(job.keys[index * DIGEST_SIZE : (index + 1) * DIGEST_SIZE]), spec.name, made])
+            row.extend([job.key_of(index), spec.name, made])
         elif spec.kind == KIND_PROGRAM and not job.has_steps:
             row[4], row[6] = spec.payload, _inputs_of(job, task)
             if number < 0 and outputs:
@@ -347,22 +404,27 @@ def available_input(job: Job, task: Task, number: int, records: JobRecords) -> O
     return as_rest(output) if job.has_layers and output.encoding == ENCODING_STEP else output
 
 
-def _shifted(job: Job, task: Task, places: dict[tuple[int, int], int]) -> TaskSpec:
+def _shifted(job: Job, task: Task, places: dict[tuple[int, int], int], plan: _Plan) -> TaskSpec:
     """Return a task with the numbers of the new job, which begins with the outputs in `places`."""
-    shift = len(places)
+
+    def moved(index: int) -> int:
+        return plan.ranks.get(index, index) + len(places)
+
     spec = task.spec
     own = own_inputs(task)
     inputs: list[int] = []
     for position in range(0, len(own), 2):
         source = (own[position], own[position + 1])
-        inputs.extend([places[source], 0] if source in places else [source[0] + shift, source[1]])
+        inputs.extend([places[source], 0] if source in places else [moved(source[0]), source[1]])
     layers = job.layers.of_ended(job.tasks, task)
     for position in range(0, len(layers), 2):
         source = (layers[position], layers[position + 1])
         if source in places:  # else its task runs again, and the leader passes the new one on
             inputs.extend([places[source], 0])
-    function = spec.function + shift if spec.function >= 0 else -1
+    function = moved(spec.function) if spec.function >= 0 else -1
     count, options = spec.output_count, spec.options
+    if spec.kind == KIND_GROUP and options.tolerated:  # a join
+        options = TaskOptions(tags=options.tags, tolerated=tuple(range(len(own) // 2)))
     if options.pin:  # the node may have restarted since
         options = options_untrusted([*options.to_wire()[:-1], options.pin[:NODE_ID_SIZE]])
     return TaskSpec(

@@ -51,13 +51,7 @@ def results_of(
         only: the index of the one task that is wanted, kept or not.
     """
     rows: list[object] = []
-    answer: dict[str, object] = {"state": job.state(), "job": job.job, "results": rows}
-    if job.retry_of:
-        answer["retry_of"], answer["shift"] = job.retry_of, job.shift
-        if isinstance(job.meta.get("reused"), list):
-            answer["reused"] = job.meta["reused"]
-    if isinstance(job.meta.get("origins"), list):
-        answer["origins"] = job.meta["origins"]
+    answer: dict[str, object] = {**_about(job), "results": rows}
     printed: list[object] = []
     page_bytes, unstarted = 0, list[object]()
     if isinstance(first, int):
@@ -97,6 +91,20 @@ def results_of(
                     "path": path,
                 }
             )
+    if job.fan_outs.templates and "next" not in answer:
+        answer["places"] = job.fan_outs.places(job.task_count)
+    return answer
+
+
+def _about(job: Job) -> dict[str, object]:
+    """Return what an answer to "results" says besides its rows."""
+    answer: dict[str, object] = {"state": job.state(), "job": job.job}
+    if job.retry_of:
+        answer["retry_of"], answer["shift"] = job.retry_of, job.shift
+        if isinstance(job.meta.get("reused"), list):
+            answer["reused"] = job.meta["reused"]
+    if isinstance(job.meta.get("origins"), list):
+        answer["origins"] = job.meta["origins"]
     return answer
 
 

@@ -20,6 +20,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
+from swarm.wire.fan_outs import FAN_OUTS, fan_out_of
 from swarm.wire.lent_calls import is_stub
 from swarm.wire.live import NO_TASK, WAITS_FOR, progress_untrusted, rows_for_all
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
@@ -480,6 +481,8 @@ def details_of(
         }
         if task.index in job.history.reused:
             row["is_reused"] = True
+        if FAN_OUTS in job.meta and (fan_out := fan_out_of(task.spec.name, job.meta)):
+            row["fan_out"] = fan_out
         if task.is_settled:
             row["checkpointed"] = True
         if task.is_unsure:

@@ -17,6 +17,7 @@ from swarm.scheduler.jobs.task_table import ANY
 from swarm.scheduler.leader.explanations import Explainer
 from swarm.scheduler.leader.time_left import starts_on
 from swarm.scheduler.workers import Worker
+from swarm.wire.fan_outs import FAN_OUTS
 from swarm.wire.job_part import NOT_REUSED
 
 TASKS_PAGE: Final = 5000
@@ -30,6 +31,7 @@ def history_of(
     """Return the next page; only the last has ``states``, a byte for each of ``indexes`` (None for all)."""
     history = job.history
     view = f"{wall_offset_s} {job.order}"  # no two processes have the same offset
+    view += "".join([f" {items.is_made()}" for items in job.fan_outs.lists.values()])  # items change edges
     first_task, first_run = 0, 0
     if isinstance(asked, list) and len(asked) == 3 and asked[0] == view:
         first_task = asked[1] if isinstance(asked[1], int) else 0
@@ -49,6 +51,7 @@ def history_of(
         page["reused"] = sorted(history.reused)
         page["offered"] = sorted(history.offered - history.reused)
         page[NOT_REUSED] = job.meta.get(NOT_REUSED, {})
+        page[FAN_OUTS] = job.meta.get(FAN_OUTS, [])
         page["forgotten"] = dict(history.forgotten)
     return page
 

@@ -701,7 +701,7 @@ class Dispatcher:
             job.layers.dropped = []
         for index in job.released:
             holders = give_up_outputs(job.tasks[index])
-            self.release(job, index, job.tasks[index].spec.output_count, holders)
+            self.release(job, index, job.tasks[index].output_count(), holders)
         job.released = []
         # At its end nearly all tasks of a job are due, which would take a board longer than an election.
         for task, holders in job.pack_finished(job.slice_tasks // 2 + 1 if job.verdict else INDEX_MAX):

@@ -11,6 +11,7 @@ from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.wire.codec import pack
+from swarm.wire.failed_inputs import failure_as_input
 from swarm.wire.messages import ENCODING_GROUP
 from swarm.wire.orders import InputRef
 
@@ -30,10 +31,17 @@ def describe_groups(job: Job, task: Task, node: NodeId) -> list[object]:
         inputs, room = group.spec.inputs, DESCRIBED_BYTES_MAX
         for position in range(0, len(inputs), 2):
             member, output = job.tasks[inputs[position]], inputs[position + 1]
-            assert member.outputs is not None, "the members of a group that is done are done"
-            made = member.outputs[output]
+            if member.index in job.groups:  # the template of a fan-out without items
+                continue
+            if member.outputs is None:
+                assert member.failure is not None, (
+                    "a group that is done has members that are, or tolerates them"
+                )
+                made = failure_as_input(job.job, member.index, member.spec.name, member.failure)
+            else:
+                made = member.outputs[output]
             data, holders = made.data, list(member.holders) if made.data is None else []
-            if data is not None and made.size > room:
+            if data is not None and made.size > room and member.outputs is not None:
                 if not member.is_at(node, output):
                     rows.append([job.job, member.index, output, made.size, made.encoding, data])
                     member.note_copy(node, output)

@@ -117,7 +117,7 @@ def adopt_found(
     for row in found:
         if row.node not in dispatcher.workers:
             continue
-        if row.task >= job.task_count:
+        if job.lacks(row.task):
             left.append(row)
         elif row.task not in job.tasks:
             if row.attempt:  # copies go when the node is told of the checkpoint

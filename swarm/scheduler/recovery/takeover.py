@@ -31,6 +31,7 @@ from swarm.core.effects import Effect, Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
+from swarm.scheduler.jobs.expansion import expand, may_expand
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
@@ -249,11 +250,20 @@ class Takeover:
         load.unread = dict.fromkeys(sorted(pages, reverse=True), True)
         while load.unread:
             yield self._load_page(job, record.facts.read(load.unread.popitem()[0]), background.now)
-            while job.backlog:
-                job.work_off()
-                yield job.slice_tasks
+            yield from self._work_off(job)
         yield from self.apply_pending(job)
         self._end_load(job, background.now)
+
+    def _work_off(self, job: Job) -> Iterator[int]:
+        while job.backlog or may_expand(job):
+            job.work_off()
+            self.expand(job)
+            yield job.slice_tasks
+
+    def expand(self, job: Job) -> None:
+        """Add a slice of the items that are due; the completions that have waited for them are held."""
+        for completion in expand(job, self._dispatcher.estimates):
+            self._pending.hold(job.job, completion)
 
     def _load_page(self, job: Job, completions: list[Completion], now: float) -> int:
         for group in by_task(completions):
@@ -284,8 +294,11 @@ class Takeover:
         """
         rest: list[Completion] = []
         last: list[Completion] = []
-        has_ended, held = verdict_of(self._records.record(job.job)) != "", self._pending.take_held(job.job)
-        for completion in winners_first(job.tasks, held, self._pending.found(job.job), has_ended):
+        has_ended = verdict_of(self._records.record(job.job)) != ""
+        for completion in self._held_in_order(job, has_ended):
+            if completion is None:
+                yield job.slice_tasks
+                continue
             task = job.tasks.get(completion.task) if completion.failure is not None else None
             if completion.failure is None or (task is not None and is_vote(task, completion)):
                 self._leader.apply(job, completion, False, self._dispatcher.now)
@@ -308,6 +321,16 @@ class Takeover:
         self._adopt(job.job)
         for completion in last:
             self._leader.apply(job, completion, False, self._dispatcher.now)
+
+    def _held_in_order(self, job: Job, has_ended: bool) -> Iterator[Completion | None]:
+        """Yield the completions that wait, and None after each slice of the items that they let exist."""
+        is_first = True
+        while is_first or (job.is_loading and job.fan_outs.templates and (job.backlog or may_expand(job))):
+            for _ in [] if is_first else self._work_off(job):
+                yield None
+            is_first = False
+            held = self._pending.take_held(job.job)
+            yield from winners_first(job.tasks, held, self._pending.found(job.job), has_ended)
 
     def _judge_votes(self, job: Job) -> Iterator[int]:
         """Accept the results that have their quorums; those behind a wide fan-out need another round."""
@@ -336,7 +359,7 @@ class Takeover:
             if not self._records.verdict(found.job):
                 self._pending.note(found)
                 job = self._jobs.get(found.job)
-                if job is not None and found.task < job.task_count:  # else it is adopted with its part
+                if job is not None and not job.lacks(found.task):  # else it is adopted with its part
                     concerned[found.job] = True
             elif found.node != self._me and found.job not in ended:
                 ended[found.job] = True  # it was away when the job was forgotten

@@ -32,6 +32,7 @@ class Known(NamedTuple):
     given: Given
     height: int
     token: bytes
+    place: int
 
 
 class NodeLayers(Protocol):
@@ -46,13 +47,12 @@ class NodeLayers(Protocol):
 
 class _Shown(NamedTuple):
     changes: list[Change]
-    height: int
     token: int
 
 
 @final
 class ShownLayers:
-    """Each has a position, which is the first part of the `order` of its changes.
+    """Each has a position, and a place that is the first part of the `order` of its changes.
 
     Args:
         read: returns the changes of a layer.
@@ -67,6 +67,7 @@ class ShownLayers:
         self._read = read
         self._node = node
         self._shown: dict[int, _Shown] = {}
+        self._heights: dict[int, int] = {}  # by place
         self._histories: dict[str, list[Change]] = {}
         self._index = LayerIndex()
         self._flat: object = None
@@ -93,15 +94,15 @@ class ShownLayers:
         self._flat, is_kept = None, flat == self._flat  # after an error it begins anew
         by_digest = {one.digest: one for one in given[count + 1 : end]}
         new: dict[int, Known] = {}
-        for task, height, token, digest in deliveries:
+        for task, height, token, digest, place in deliveries:
             if digest not in by_digest:
                 raise OSError("another attempt of the task has replaced the list of its files")
-            new[task] = Known(by_digest[digest], height, token)
+            new[task] = Known(by_digest[digest], height, token, place)
             self._node.put(task, stack.hidden >> task & 1 == 1, new[task])
         self._change_stack(stack, count, new)
         for number, (position, layer) in enumerate([] if is_kept else flat):
             height = number + (stack.layers.bit_count() if position >= count else 0)
-            self._add(position, Known(layer, height, b""), is_numbered)
+            self._add(position, Known(layer, height, b"", position), is_numbered)
         self._flat = flat
 
     def _change_stack(self, stack: Stack, first: int, new: dict[int, Known]) -> None:
@@ -114,7 +115,8 @@ class ShownLayers:
         for task in tasks:
             if stack.layers >> task & 1:
                 layer = new.get(task) or self._node.get(task, stack.hidden >> task & 1 == 1)
-                self._add(first + task, layer._replace(height=first + layer.height), False)
+                layer = layer._replace(height=first + layer.height, place=first + layer.place)
+                self._add(first + task, layer, False)
                 tokens ^= int.from_bytes(layer.token)
         if tokens != stack.tokens:  # the next attempt is given them all
             raise OSError("this node has outdated files of earlier steps")
@@ -122,19 +124,19 @@ class ShownLayers:
 
     def _add(self, position: int, layer: Known, is_numbered: bool) -> None:
         changes = self._read(layer.given)
-        self._index.put(position, index_of(changes))
+        self._index.put(position, index_of(changes), layer.place)
         if not is_numbered:
-            changes = layers.stacked([changes], position)
-        self._shown[position] = _Shown(
-            changes, -1 if is_numbered else layer.height, int.from_bytes(layer.token)
-        )
+            changes = layers.stacked([changes], layer.place)
+            self._heights[layer.place] = layer.height
+        self._shown[position] = _Shown(changes, int.from_bytes(layer.token))
         for change in changes:
             bisect.insort(self._histories.setdefault(change.name, []), change, key=_ORDER)
             self.changed.add(change.name)
 
     def _remove(self, position: int) -> int:
         """Return its token."""
-        changes, _, token = self._shown.pop(position)
+        changes, token = self._shown.pop(position)
+        self._heights.pop(self._index.place_of(position), None)
         self._index.put(position, {})
         for change in changes:
             history = self._histories[change.name]
@@ -154,8 +156,7 @@ class ShownLayers:
 
     def step_of(self, change: Change) -> int:
         """Return a number for the step of a change, which is higher than those of its ancestors."""
-        layer = self._shown.get(change.order[0])
-        return change.order[0] if layer is None or layer.height < 0 else layer.height
+        return self._heights.get(change.order[0], change.order[0])
 
     def view_of(self, watched: Watched) -> Entries:
         """Return what a task has seen of them."""

@@ -42,7 +42,7 @@ class Executor:
         tokens = {task: token_of(task, task, outputs[task]) for task in tasks}
         total = functools.reduce(int.__xor__, map(int.from_bytes, tokens.values()), 0)
         stack = Stack(sum([1 << task for task in tasks]), 0, total)
-        rows = [Delivery(task, task, tokens[task], outputs[task].digest) for task in delivered]
+        rows = [Delivery(task, task, tokens[task], outputs[task].digest, task) for task in delivered]
         given = [(outputs[task].digest, packed[task], ENCODING_LAYER) for task in delivered]
         self.overlay.show([(stack.digest(), packed_stack(stack, rows), ENCODING_STACK), *given], True)
 

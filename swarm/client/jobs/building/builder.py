@@ -77,6 +77,7 @@ from swarm.serialization.source.python_needs import stricter_python
 from swarm.state.generators import may_have_generator
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
+from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import (
     KEYS,
     KEYS_MAX,
@@ -135,6 +136,7 @@ class JobBuilder:
         nodes: in the job of a graph, the task of each node added so far.
         aliases: in the graph of an expression, the nodes of each task and of each function's name.
         fan_outs: all tasks of those nodes that have several.
+        templates: the tasks that stand for the items of fan-outs (`swarm.wire.fan_outs`).
         tolerated: the tasks whose failures the next ones take as inputs.
         environment: of tasks that name none; see `TaskOptions`.
         shares_folder: whether tasks that name an environment still have the workspace of that one.
@@ -179,6 +181,7 @@ class JobBuilder:
         self.nodes: Final[dict[Hashable, int]] = {}
         self.aliases: Mapping[Hashable, Sequence[Hashable]] = {}
         self.fan_outs: Final[dict[Hashable, list[int]]] = {}
+        self.templates: Final[dict[int, PendingTask]] = {}
         self.tolerated: set[int] = set()
         self.environment, self.brings_foreign = b"", False
         self.shares_folder = False
@@ -186,7 +189,7 @@ class JobBuilder:
         self.found_runs: Final[list[int]] = []
         self.signer: JobSigner | None = None
         self.snapshots: Final = Snapshots()
-        self.guard: Final = StateGuard(self.nodes, self.task_name)
+        self.guard: Final = StateGuard(self.nodes, self.fan_outs, self.task_name, self.template_of)
         self._state = NO_STATE
         self._is_exclusive = self._needs_state = False
         self.standstill: Final = Standstill()
@@ -275,6 +278,12 @@ class JobBuilder:
         self._output_names = {moved[old]: names for old, names in self._output_names.items()}
         self.groups.sliced = {moved[old]: count for old, count in self.groups.sliced.items()}
         self.nodes.update({node: moved[old] for node, old in self.nodes.items()})
+        self.fan_outs.update({node: [moved[old] for old in tasks] for node, tasks in self.fan_outs.items()})
+        templates = sorted(
+            [(moved[old], task) for old, task in self.templates.items()], key=lambda pair: pair[0]
+        )
+        self.templates.clear()
+        self.templates.update(templates)
         self._table.renumber(moved)
         self._pending, self._uploads, self._found, self.parts_taken = [], [], keys, parts
 
@@ -561,6 +570,21 @@ class JobBuilder:
         self._wait_for_room()
         return future
 
+    def add_template(self, name: str, payload: bytes, source: tuple[int, int], options: TaskOptions) -> int:
+        """Add the root or a join of a fan-out, and return its number."""
+        key = self.keys.numbered(name.encode()) if self.keys else BROUGHT
+        with self._lock:
+            return self._append(
+                PendingTask(KIND_GROUP, name, -1, payload, [*source], 1, options, False), key=key
+            )
+
+    def template_of(self, task: int) -> int:
+        """Return the template of an item that the leader has added, and any other task as it is."""
+        if not self.templates or task < (first := len(self._found or ()) or self.task_count()):
+            return task
+        columns = [index for index, template in self.templates.items() if template.payload]
+        return columns[(task - first) % len(columns)]
+
     def add_specs(self, specs: list[TaskSpec], brought: Mapping[int, tuple[bytes, int]]) -> None:
         """Add tasks as another job had them, under the numbers that they have there; nobody waits for them.
 
@@ -732,6 +756,8 @@ class JobBuilder:
 
     def task_name(self, task: int) -> str:
         """Return the name of a task, its number when this client did not submit it."""
+        if (template := self.template_of(task)) != task:
+            return self.task_name(template).removesuffix("[*]")
         bundled = self._bundled_names
         return bundled[task] if 0 <= task < len(bundled) else self._names.get(task, f"task {task}")
 
@@ -986,6 +1012,9 @@ class JobBuilder:
     def _number(self, inputs: Inputs, task: PendingTask) -> None:
         """Give a task its inputs, appending the data and groups among them."""
         may_share = len(inputs.sources) >= MEMBERS_MIN and self._may_group(task.options)
+        may_share = may_share and self.templates.keys().isdisjoint(
+            [source[0] for source in inputs.sources if isinstance(source, tuple)]
+        )
         keys: set[bytes] = set()
         for kind, run in itertools.groupby(inputs.sources, type):
             if kind is tuple:
@@ -1068,7 +1097,10 @@ class JobBuilder:
             self.keys.by_task[index:] = [key]
         if self.signer is not None and is_own:
             self.signer.sign(index, pending)
-        self.run_count += pending.kind not in _UNRUN
+        if TEMPLATE_TAG in pending.options.tags:
+            self.templates[index] = pending
+        else:
+            self.run_count += pending.kind not in _UNRUN
         if self._found is not None:
             found = self._found[index] if index < len(self._found) else b""
             if found != key:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Container, Hashable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.specs.tasks import Call, result_of
 from swarm.core.errors import GraphError
 from swarm.serialization.serialize import function_name
@@ -70,7 +71,7 @@ def with_results(
     unnamed = [
         edge
         for edge in task.edges
-        if placed is not None and edge.argument == "" and edge.source not in placed and not edge.is_order_only
+        if edge.argument == "" and not edge.is_order_only and _is_free(edge, placed, call)
     ]
     if not (named or unnamed):
         return call
@@ -93,6 +94,13 @@ def with_results(
         raise GraphError(_lines_to_write(call, task.key, by_order, parameters))
     edges.update(by_order.items())
     return _with_edges(call, edges, parameters)
+
+
+def _is_free(edge: Edge, placed: Container[Hashable] | None, call: Call) -> bool:
+    """Return whether an unnamed edge fills a parameter. In a workflow only one with items may."""
+    if placed is None:
+        return edge.is_each and edge.source not in nodes_used(call, {})
+    return edge.source not in placed
 
 
 def _by_place(

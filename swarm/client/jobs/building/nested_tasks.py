@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable, Mapping
 from typing import Final
 
 from swarm.client.jobs.future_source import FutureSource
-from swarm.client.specs.tasks import Call, OutputOf, Program
+from swarm.client.specs.groups import Group
+from swarm.client.specs.tasks import Call, OutputOf, Program, ResultOf
+from swarm.serialization.serialize import FileOf
 
 _LOOKED_INTO: Final = (list, tuple, Call, Program, OutputOf)
 
@@ -46,3 +48,33 @@ def arguments_of(task: Call | Program) -> list[object]:
         varying = [one for variant in task.variants for one in (*variant.argv, *variant.inputs.values())]
         return [*task.argv, *task.inputs.values(), task.stdin, task.executor, *varying]
     return [*task.args, *task.kwargs.values()]
+
+
+def nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
+    """Return the nodes whose results are among the arguments of a node's work; True for a first output."""
+    found: dict[Hashable, bool] = {}
+    seen: set[Call | Program] = set()
+    stack = arguments_of(work)
+    while stack:
+        item = stack.pop()
+        if isinstance(item, ResultOf):
+            found[item.node] = found.get(item.node) or item.output in ("", "stdout")
+        elif isinstance(item, (Call, Program)) and item in works:
+            found[works[item]] = True
+        elif isinstance(item, (Call, Program)):
+            if item not in seen:
+                seen.add(item)
+                stack.extend(arguments_of(item))
+        elif isinstance(item, OutputOf) and item.position and item.work in works:
+            found.setdefault(works[item.work], False)
+        elif isinstance(item, OutputOf):
+            stack.append(item.work)
+        elif isinstance(item, Group):
+            stack.extend(item.members.references)
+        elif isinstance(item, FileOf):
+            stack.append(item.source)
+        elif isinstance(item, Mapping):
+            stack.extend(item.values())
+        elif isinstance(item, (list, tuple, set, frozenset)):
+            stack.extend(item)
+    return found

@@ -30,6 +30,7 @@ from swarm.serialization.sent_modules import imported
 from swarm.serialization.serialize import Reference, split_folder, stable_digest
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
+from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import KEYS_MAX, TaskOptions
 
 if TYPE_CHECKING:
@@ -102,7 +103,8 @@ class TaskKeys:
             return self.numbered(digest + settings)
         key = self.numbered(task.name.encode())[:LABEL_SIZE] + digest[:LABEL_SIZE]
         self._settings.append(key + settings)
-        self.of_runs.append(key)
+        if TEMPLATE_TAG not in task.options.tags:
+            self.of_runs.append(key)
         self.has_reusable |= task.options.reuse_s > 0
         return key
 

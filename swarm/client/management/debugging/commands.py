@@ -14,7 +14,7 @@ from swarm.client.management.debugging.scratch_folder import ScratchFolder
 from swarm.client.management.debugging.stored_task import StoredTask
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.step_orders import STEP_MARK, split_order
-from swarm.exec.placeholders.fan_out import commands_of, rows_of
+from swarm.exec.placeholders.fan_out import command_for, commands_of, rows_of
 from swarm.exec.runtime.data.files import InputFiles
 from swarm.wire.codec import unpack_untrusted
 from swarm.workspace.steps.records import step_records_untrusted
@@ -30,7 +30,9 @@ def run_command(task: StoredTask, scratch: ScratchFolder) -> None:
         (scratch.path / path).parent.mkdir(parents=True, exist_ok=True)
     words = [word if isinstance(word, str) else str(files.place(word["input"])) for word in order["argv"]]
     step = split_order(task.payload, is_program=True)[1] if task.payload.endswith(STEP_MARK) else None
-    if step and step.batches:  # its items were matched on the node
+    if step and step.item_input >= 0:
+        words = command_for(words, order["shell"], scratch.inputs[step.item_input].load())
+    elif step and step.batches:  # its items were matched on the node
         failed = step_records_untrusted(task.step_records)
         if not failed:
             raise SwarmError(f"{task.row['name']!r} is a batch of items, and none of them has failed")

@@ -1,9 +1,8 @@
-"""Runs the command of a graph's step, or those of a batch of items, and returns their files as a layer."""
+"""Runs the command of a graph's step, or a stored job's batch, and returns the files as a layer."""
 
 from __future__ import annotations
 
 import functools
-import glob
 import os
 import posixpath
 import subprocess
@@ -13,7 +12,6 @@ from pathlib import Path
 from typing import NamedTuple, final
 
 from swarm.core.errors import GraphError
-from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.step_orders import RUN, StepOrder
 from swarm.exec.ipc.submitter import is_home, submitter
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
@@ -38,10 +36,9 @@ from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import Original
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output
-from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW
+from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.step_outputs import MAY_LACK_EDGE
 from swarm.workspace.observations import Observations, unobserved
-from swarm.workspace.steps import layers
 from swarm.workspace.steps.layers import FILE, NOTE, REMOVED, Change
 from swarm.workspace.steps.records import DECLARED, StepRecord, packed_records
 from swarm.workspace.tracing.trace import Trace
@@ -116,11 +113,17 @@ class CommandStep:
 
     def _runs(self) -> list[_Run]:
         order = self._order
-        if not order.batches:
+        if not order.batches and order.item_input < 0:
             return [_Run(self._record, self._attempt.payload)]
-        from swarm.exec.placeholders.fan_out import commands_of, rows_of  # it loads click
+        from swarm.exec.placeholders.fan_out import command_for, commands_of, rows_of  # it loads click
 
-        self._tree.traced(self._list_folders)
+        argv, is_shell = self._described["argv"], self._described["shell"]
+        if not order.batches:
+            try:
+                words = command_for(argv, is_shell, self._inputs[order.item_input].load())
+            except GraphError as error:
+                raise wrong(sendable(str(error))) from None
+            return [_Run(self._record, pack({**self._described, "argv": words}))]
         if not (files := self._tree.watcher.files.overlay.matching(order.for_files)) and not order.item:
             raise wrong(f"no file matches {order.for_files[0]!r}; check the pattern, and what the step needs")
         rows = rows_of(files, order.values) if files else []
@@ -128,7 +131,6 @@ class CommandStep:
         # Empty batches come first, so that the leader knows how much is left when a stage nears its end.
         item = order.item - max(order.batches - len(rows), 0)
         chosen = range(*[max(at * size + min(at, rest), 0) for at in (item, item + 1)])
-        argv, is_shell = self._described["argv"], self._described["shell"]
         try:
             commands = commands_of(argv, is_shell, rows, order.columns, chosen) if chosen else []
             return [
@@ -142,15 +144,9 @@ class CommandStep:
                 f"a match of {order.for_files[0]!r} has a name that is not UTF-8; rename it"
             ) from None
 
-    def _list_folders(self) -> None:
-        """Look where matches can be, so that the task's record keeps it from being reused with others."""
-        for pattern in self._order.for_files:
-            glob.glob(pattern.replace("[^", "[!"), root_dir=self._tree.seen_folder, recursive=True)  # noqa: PTH207 - as a shell
-
     def _run_all(self, runs: list[_Run], stream: Stream) -> list[Output]:
         tree = self._tree
         order = self._order
-        given = tree.layers
         outputs: list[Output] = []
         stdouts: list[Change] = []
         changes: list[Change] = []
@@ -176,22 +172,10 @@ class CommandStep:
                 data, place = outputs[0].data, self._finished / f"{len(records)}.stdout"
                 source = writer.path_of(0).rename(place) if data is None else data
                 stdouts.append(Change((0, 0), "", FILE, size=outputs[0].size, source=source))
-            if self._record.is_serial and order.batches and placed:
-                self._show_too([change for change, _ in placed], len(records))
-        if tree.layers is not given:
-            tree.show(given)
         if order.batches:
             pieces = (piece for stdout in stdouts for piece in stdout.pieces())
             outputs = [tree.untraced(self._writer.keep_stream, 0, ENCODING_RAW, pieces, False)]
         return outputs + tree.untraced(stored_outputs, self._attempt, self._writer.store, changes, records)
-
-    def _show_too(self, changes: list[Change], number: int) -> None:
-        """Let the next item of a batch see the changes of the last one."""
-        path = self._finished / f"{number}.layer"
-        with path.open("wb") as file:
-            self._tree.untraced(file.writelines, layers.packed_layer(changes))
-        layer = TaskInput([os.urandom(DIGEST_SIZE), ENCODING_LAYER, None, path.name], self._finished)
-        self._tree.show([*self._tree.layers, layer])
 
     def _refuse_left_outside(self) -> None:
         """Fail a run whose files would stay on its node."""

@@ -31,7 +31,7 @@ def first_record(order: StepOrder, item: int, name: str) -> StepRecord:
     return StepRecord(
         (order.number, item),
         order.parents,
-        order.step,
+        name if order.is_chained else order.step,
         name,
         order.is_shown,
         order.for_files if order.is_stacked or not item else (),

@@ -39,7 +39,7 @@ class LayerFiles:
         if is_remote and isinstance(source, Path):  # the description goes with its attempt
             source = source.read_bytes()
         places = [source, ""] if isinstance(source, bytes) else [b"", source.name]
-        data = pack([digest, *places, encoding, layer.height, layer.token])
+        data = pack([digest, *places, encoding, layer.height, layer.token, layer.place])
         path = self._path_of(task, is_rest, is_remote)
         size = 0
         with contextlib.suppress(OSError, ValueError):
@@ -61,7 +61,7 @@ class LayerFiles:
                 body = unpack_body_untrusted(self._path_of(task, is_rest, is_remote).read_bytes())
                 digest, data, name = body.take_bytes(), body.take_bytes(), body.take_text()
                 given = Given(digest, self._store / Path(name).name if name else data, body.take_int())
-                return Known(given, body.take_int(), body.take_bytes())
+                return Known(given, body.take_int(), body.take_bytes(), body.take_int())
         raise OSError("this node has evicted the files of an earlier step")
 
     def _path_of(self, task: int, is_rest: bool, is_remote: bool) -> Path:

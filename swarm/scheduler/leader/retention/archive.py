@@ -4,6 +4,8 @@ The head is ``[format, parts, parts_total, verdict, reason, counters, tasks, log
 missing. In format 2, the parts and tasks that do not fit there come before it, in pages of ``[parts, tasks]``
 compressed with zlib. An archive holds the winners and not the facts, so that whoever reads it gives the
 answers that were given before. Large results stay objects of their own.
+
+The lists of fan-outs follow the parts, as ``[root, table, stored, made]``.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.jobs.expansion import restore_items
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_pages import inline_bytes
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
@@ -43,13 +46,19 @@ def pack_archive(
     parts: list[object] = []
     tasks: list[object] = []
     numbers, first, size, layout = sorted(record.parts, reverse=True), 0, 0, WHOLE
-    while numbers or first < job.task_count:
+    lists = sorted(job.fan_outs.lists.items(), reverse=True)
+    while numbers or lists or first < job.task_count:
         if size >= page_bytes:
             yield zlib.compress(pack([parts, tasks]), 1)
             parts, tasks, size, layout = [], [], 0, PAGED
         if numbers:
             size += len(record.parts[numbers[-1]])
             parts.append([numbers[-1], record.parts[numbers.pop()]])
+            continue
+        if lists:
+            root, items = lists.pop()
+            size += len(items.table)
+            parts.append([root, items.table, items.stored, items.made])
             continue
         for task in job.tasks.read([one for one in range(first, first + _TASKS_AT_ONCE) if one in job.tasks]):
             tasks.append(_row_of(job, task, record))
@@ -109,7 +118,12 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
     estimates = Estimates(1.0, 0.0)
     for row in parts:
         part, count = body_of(row), job.task_count
-        job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates, job.slice_tasks)
+        number = part.take_index()
+        blob = part.take_bytes()
+        if part.has_more():
+            yield from restore_items(job, number, blob, part.take_bytes(), part.take_index(), estimates)
+            continue
+        job.add_part(number, job_part_untrusted(blob), estimates, job.slice_tasks)
         apply_checkpoint(job, estimates)
         yield job.task_count - count
         while job.has_waiting():
