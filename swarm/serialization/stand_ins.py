@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import builtins
 import dataclasses
+import functools
 import inspect
 import itertools
 import math
@@ -101,7 +102,8 @@ def leave_environ(variables: dict[str, Any]) -> None:
 SENTINELS_MAX: Final = 10_000
 """They are kept for ever, as nothing can refer to them weakly; further ones are copied."""
 
-_PROCESS: Final = os.urandom(8).hex()
+_process_name: Final = functools.cache(lambda: os.urandom(8).hex())
+"""Is drawn at its first use, since a template may not draw while it imports."""
 _sentinels: Final[dict[str, object]] = {}
 _sentinel_keys: Final[dict[int, str]] = {}
 _numbers: Final = itertools.count()
@@ -120,7 +122,7 @@ def reduce_sentinel(item: Any, job: str | None) -> tuple[Any, ...]:
     while id(item) not in _sentinel_keys:  # a number may be taken by what an earlier life sent
         if len(_sentinels) >= SENTINELS_MAX and type(item) is object:
             return object, ()
-        origin = f"{_PROCESS}:{os.getpid()}" if job is None else job  # executors are forks
+        origin = f"{_process_name()}:{os.getpid()}" if job is None else job  # executors are forks
         _keep_sentinel(f"{origin}:{next(_numbers)}", item)
     key = _sentinel_keys[id(item)]
     return (sentinel, (key,)) if type(item) is object else (named_sentinel, (key, item.__name__, repr(item)))

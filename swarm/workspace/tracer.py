@@ -46,6 +46,9 @@ _OWN_TRACEES: Final = 0x40000000 | 0x20000000
 """__WALL and __WNOTHREAD."""
 _INFO: Final = struct.Struct("=4xIQQQ6Q")
 _POLL_S: Final = 0.02
+ADOPT_MARK: Final = b"/dev/null/adopt/"
+"""The executor tests this path, followed by the id of a process to be traced. Only the tracing thread can
+seize that, and it hears nothing but system calls."""
 
 
 class _Layout(NamedTuple):
@@ -229,6 +232,8 @@ class Tracer:
             return None, -errno.ENOSYS
         try:
             given = given_path(pid, machine, call, arguments)
+            if given.startswith(ADOPT_MARK) and self.recorder.is_of_executor(pid):
+                return None, self._adopt(given.removeprefix(ADOPT_MARK))
             if given.startswith(self._libraries) and only_reads(call, arguments) and b".." not in given:
                 if (
                     call.action != OPEN
@@ -254,6 +259,15 @@ class Tracer:
             return request, self._judge(request)
         finally:
             self.lock.release()
+
+    def _adopt(self, digits: bytes) -> int | None:
+        """Trace a process as if the executor had just started its program; return 0, or None on failure."""
+        if not digits.isdigit() or self._ptrace(_SEIZE, pid := int(digits), 0, _OPTIONS):
+            return None
+        with self.recorder.lock:
+            self.recorder.on_thread(pid)
+            self.recorder.on_program(pid, pid)
+        return 0
 
     def _set_registers(
         self,

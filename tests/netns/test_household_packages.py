@@ -90,6 +90,14 @@ def test_a_board_gets_only_its_own_wheel_and_only_once(house):
     assert received[1] < size / 3 < size < received[0] < 1.5 * size
 
 
+def test_the_template_of_a_script_gets_the_packages_that_its_imports_ask_for(house):
+    install(house, "inner", (11, 13, 14))
+    install(house, "outer", (11, 13, 14), source="inner = __import__('inn' + 'er')")
+    house.write("job.py", "import sys, swarm, outer\nprint('trio' in sys.modules, outer.inner.__name__)")
+    for _ in range(2):
+        assert house.sh("swarm submit job.py")[0] == "True inner\n"
+
+
 def test_a_board_without_a_wheel_is_named_with_the_cure(house):
     install(house, "modern", (13, 14))
     house.write("job.py", ON_BOARDS.format("modern", ["n1"]))

@@ -88,7 +88,8 @@ KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_
 SIZE_MAX: Final = 256 * 1024 * 1024
 """Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
 
-_PROGRAM: Final = os.urandom(8).hex()
+_program_name: Final = functools.cache(lambda: os.urandom(8).hex())
+"""Is drawn at its first use, since a template may not draw while it imports."""
 _FOUND_VARIABLE: Final = "SWARM_FOUND_MODULES"
 """How many of the last modules of an environment were not asked for."""
 _UNASKED_SIZE_MAX: Final = 100_000_000
@@ -647,7 +648,7 @@ class JobEnvironments:
 
     def of_this_program(self, environment: bytes) -> bytes:
         """Return an environment that shares no executor with the tasks of another program."""
-        program = os.environ.get(PROGRAM_VARIABLE, "" if entered_folder() else _PROGRAM)
+        program = os.environ.get(PROGRAM_VARIABLE, "" if entered_folder() else _program_name())
         return with_variables(environment, {PROGRAM_VARIABLE: program}, self) if program else environment
 
     def placed(self, environment: bytes) -> bytes:

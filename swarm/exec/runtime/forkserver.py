@@ -213,8 +213,9 @@ class ForkServer:
         for descriptor in descriptors:
             os.close(descriptor)
 
-    def _start_template(self, settings: Settings, requests: socket.socket, status: Status) -> int:
-        return self._fork(settings.is_own, partial(self._be_template, settings, requests, status))
+    def _start_template(self, settings: Settings, requests: socket.socket) -> tuple[int, Status]:
+        status = Status()
+        return self._fork(settings.is_own, partial(self._be_template, settings, requests, status)), status
 
     def _prepare(self, modules: Sequence[str] = ()) -> None:
         """Load what nearly every executor needs, once, so that they share its memory."""
@@ -264,11 +265,11 @@ class ForkServer:
             os._exit(0)
 
     def _be_template(self, settings: Settings, requests: socket.socket, status: Status) -> None:
-        from swarm.exec.runtime.templates.template import Template  # most servers start none
+        from swarm.exec.runtime.templates.executor_template import ExecutorTemplate  # most servers start none
 
         leave_group = partial(self._set_priority, settings.is_own)
         # A fork must not free it, which would write to pages all over the modules.
-        template = Template(settings, requests, status, self._lines[1], leave_group)
+        template = ExecutorTemplate(settings, requests, status, self._lines[1], leave_group)
         if given := template.serve():
             self._die_with_server()
             self._lines.clear()

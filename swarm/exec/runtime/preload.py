@@ -110,7 +110,7 @@ def preload_if_wanted() -> None:
             importlib.import_module(name)
         if opens := sys.modules.get("swarm.workspace.opens"):
             # Executors inherit its cache.
-            opens.filter_code(frozenset(opens.TREE_ACTIONS + opens.VIEW_ACTIONS), True, -1)
+            opens.filter_code(frozenset(opens.TREE_ACTIONS + opens.VIEW_ACTIONS), True)
     _packages.update([name for name in list(sys.modules) if name not in before and "." not in name])
     serialize.prepare()
     gc.collect()

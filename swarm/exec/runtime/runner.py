@@ -92,6 +92,7 @@ from swarm.workspace.paths import open_own
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.folders.task_tree import TaskTree
+    from swarm.exec.runtime.programs.warm_scripts import WarmScripts
     from swarm.exec.runtime.reuse.call_records import CallRecords
     from swarm.exec.runtime.steps.stacked_steps import StackedSteps
 
@@ -145,6 +146,7 @@ class Runner:
         self._python = PythonRunner(self._teller, self._functions, store, self._end_start)
         self._observer: CallRecords | StackedSteps | JudgedWork | None = None
         self._has_run_in_tree = False
+        self._warm: WarmScripts | None = None
         self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
@@ -298,7 +300,7 @@ class Runner:
 
     def _tell_left(self) -> None:
         """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""
-        kept = [*self._own.pids(), *self._folder.helper_pids()]
+        kept = [*self._own.pids(), *self._folder.helper_pids(), *(self._warm.pids() if self._warm else ())]
         left = [pid for pid in children_of(os.getpid()) if pid not in kept and not is_ending(pid)]
         if left or self._leftovers.temporary_bytes():
             self._outbox.put(pack_executor_frame([LEFT, len(left)]))
@@ -549,7 +551,11 @@ class Runner:
                 attempt.payload, inputs, attempt.output_count, context.scratch, context.writer, self._say
             )
         assert attempt.kind == KIND_SCRIPT, f"an executor runs no task of kind {attempt.kind}"
-        return run_script(context, inputs, self._say)
+        if self._warm is None and tree is not None and handover.of_node:
+            from swarm.exec.runtime.programs.warm_scripts import WarmScripts  # only scripts need it
+
+            self._warm = WarmScripts(tree, self._environment.packages.fetch)
+        return run_script(context, inputs, self._say, self._warm)
 
     def _reviewed(
         self, context: TaskContext, run: Callable[[Stream], list[Output]], stream: Stream, fan_out: str = ""

@@ -78,6 +78,7 @@ class LeadingImports:
         importers: further ones.
         input_of: returns the pickle that is loaded for a persistent id; b"" if that is unknown.
         loaded: the modules that the loading process has already.
+        folders: its `project_folders`, if they differ from those of this one.
     """
 
     def __init__(
@@ -85,11 +86,12 @@ class LeadingImports:
         importers: Importers | None = None,
         input_of: Callable[[Any], bytes] = lambda _: b"",
         loaded: Container[str] = sys.modules,
+        folders: list[str] | None = None,
     ) -> None:
         self._importers, self._input_of = {**_IMPORTERS, **(importers or {})}, input_of
         self._loaded = loaded
         self._entries: dict[str, None] = {}
-        self._folders, self._read = project_folders(), set[str]()
+        self._folders, self._read = folders or project_folders(), set[str]()
         self._is_own: dict[str, bool] = {}
         self._has_ended, self._call_count = False, 0
         self._anything = self._placeholder(lambda *_: ())
@@ -118,6 +120,16 @@ class LeadingImports:
             self._importers.pop(_FIND, None)  # the layers have what calls name
             pickles += pickle.loads(layer) if len(layer) <= 4 * SIZE_MAX else [b""]
         return [one[1] for one in self.read(*pickles) if type(one) is tuple]
+
+    def read_script(self, source: str) -> None:
+        """Take the imports with which a script begins."""
+        with contextlib.suppress(Exception):  # as in `read`
+            self._read_code(source)
+
+    def _read_code(self, source: str | bytes) -> None:
+        for statement in ast.parse(source).body:
+            for entry in _entries_of(statement):
+                self._add(entry)
 
     def _placeholder(self, importer: Callable[..., Iterable[str]]) -> type:
         def call(_kind: type, /, *arguments: object, **_keywords: object) -> type:
@@ -164,9 +176,7 @@ class LeadingImports:
             folders = list(spec.submodule_search_locations or ())
             if name not in self._read:
                 self._read.add(name)
-                for statement in ast.parse(Path(spec.origin).read_bytes()).body:
-                    for entry in _entries_of(statement):
-                        self._add(entry)
+                self._read_code(Path(spec.origin).read_bytes())
 
 
 def _entries_of(statement: ast.stmt) -> list[str]:
@@ -176,6 +186,9 @@ def _entries_of(statement: ast.stmt) -> list[str]:
         case ast.ImportFrom(module, names, 0):
             return [f"{module}:{one.name}" for one in names]
         case ast.Expr(ast.Constant()):
+            return []
+        case ast.Assign([ast.Name() | ast.Tuple()], value):
+            ast.literal_eval(value)  # which raises for anything but constants
             return []
         case _:
             raise _End

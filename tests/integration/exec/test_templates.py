@@ -250,6 +250,19 @@ def test_real_packages_are_shared_and_forks_draw_different_numbers(tmp_path, ins
     run_with_pool(tmp_path, test, 0)
 
 
+def test_a_template_works_on_a_node_that_was_started_with_blocked_signals(tmp_path, install):
+    install("a")
+
+    async def test(h):
+        assert await values(h, "m.PID != os.getpid()", "a") == [True]
+
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGWINCH])
+    try:
+        run_with_pool(tmp_path, test, 0)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def test_an_executor_goes_on_when_its_template_is_killed(tmp_path, install):
     install(
         "a",

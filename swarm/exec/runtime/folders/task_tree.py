@@ -98,6 +98,8 @@ class TaskTree(TaskFolder):
     has_files = True
     is_workspace = True
     mark = b""
+    stops: tuple[tuple[int, ...], bool]
+    """The arguments of its filter, once it `is_tracing`."""
 
     def __init__(
         self,
@@ -254,7 +256,8 @@ class TaskTree(TaskFolder):
             threads = TracingThreads()
             self.link.trace_this_thread()
             more = opens.VIEW_ACTIONS if can_have_client_paths(self.header) else ()
-            opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
+            self.stops = ((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
+            opens.install_filter(*self.stops)
             current.is_traced = True
             (self.home / ORDERS).with_name(sitecustomize.TRACED).touch()
             self._threads = threads

@@ -115,7 +115,7 @@ class ImportHook:
         is_exempt: Callable[[str], bool] = lambda _name: False,
         ask: Callable[[str, str], str] | None = None,
     ) -> None:
-        self._ask = ask or self._ask_executor
+        self.ask = ask or self._ask_executor
         self.settings = read_marshalled(prefix, SETTINGS)
         self._prefix, self._site, self._is_exempt = prefix, f"{prefix}/{SITE}", is_exempt
         self._pending: dict[str, list[str]] = dict(self.settings["pending"])
@@ -147,7 +147,7 @@ class ImportHook:
             return kept
         names = self._pending.get(name)
         if names and not self._is_shadowed(name, path) and not self._is_exempt(name):
-            reason = "" if all(map(self._has_arrived, names)) else self._ask("import", _request_for(name))
+            reason = "" if all(map(self._has_arrived, names)) else self.ask("import", _request_for(name))
             if not reason:
                 self._pending.pop(name, None)
                 self._refresh()
@@ -172,7 +172,7 @@ class ImportHook:
         names = {"import": self.settings["pending"].get(name), "distribution": [name]}.get(verb)
         if not names or name in self.settings["editable"]:
             return False
-        return not self._ask(verb, text) and all(map(self._has_arrived, names))
+        return not self.ask(verb, text) and all(map(self._has_arrived, names))
 
     def _kept_spec(self, name: str) -> ModuleSpec | None:
         """Return the node's version of a module, if one that only the node has is being imported."""
@@ -187,7 +187,7 @@ class ImportHook:
                 and not self._is_shadowed(name, None)
             ):
                 if not self._is_exempt(name):
-                    self._ask("kept", f"{name} {top}")
+                    self.ask("kept", f"{name} {top}")
                 return PathFinder.find_spec(name, self.settings["node_path"])
         return None
 
@@ -235,7 +235,7 @@ class ImportHook:
                 is_of_linker = type(error) is ImportError or (type(error) is OSError and not error.errno)
                 if (is_of_linker or verb == "broken") and not self._is_exempt(spec.name):
                     last = str(error).strip().rpartition("\n")[2].rpartition(f"{self._site}/")[2]
-                    self._ask(verb, f"{spec.name} {last}")
+                    self.ask(verb, f"{spec.name} {last}")
                 raise
 
         # Warnings skip the frames of the import system, which they know by this name.
@@ -298,7 +298,7 @@ class ImportHook:
 
         def bring(name: str) -> Any:
             if not self._has_arrived(name):
-                self._ask("distribution", name)
+                self.ask("distribution", name)
             self._refresh()
             return next(iter(metadata.distributions(name=name, path=[f"{folder}/"])), None)
 

@@ -50,6 +50,7 @@ from swarm.workspace.tracing.judge import unstarted
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
+    from swarm.exec.runtime.programs.forked_script import ForkedScript
     from swarm.workspace.observations import Observations
 
 TAIL_SIZE_MAX: Final = 4096
@@ -78,6 +79,7 @@ class Command(NamedTuple):
         stdin: None for an empty one.
         stdout: the file that takes it; None if it is streamed.
         inherited: the descriptors that it keeps.
+        fork: starts it from a template, given its input; returns None if it has to start anew.
     """
 
     label: str
@@ -88,6 +90,7 @@ class Command(NamedTuple):
     stdin: Path | None = None
     stdout: Path | None = None
     inherited: Sequence[int] = ()
+    fork: Callable[[IO[bytes]], ForkedScript | None] | None = None
 
     def words(self) -> list[str]:
         """Return the arguments of its process."""
@@ -164,7 +167,7 @@ class ProgramProcess:
         if not can_measure():
             current.is_retiring |= may_have_left_processes(self._process.pid, self._started_at)
 
-    def _start(self, source: IO[bytes], target: int | IO[bytes]) -> subprocess.Popen[bytes]:
+    def _start(self, source: IO[bytes], target: int | IO[bytes]) -> subprocess.Popen[bytes] | ForkedScript:
         command = self._command
         spawn: Callable[..., subprocess.Popen[Any]] = partial(
             subprocess.Popen,
@@ -188,6 +191,8 @@ class ProgramProcess:
             may_stop = submitter().is_judged and self._context.attempt.number == 1 and bool(current.ticket)
             self._tracer.stop_early(may_stop)
         places = self._tracer.begin_command(home, str(command.folder), search, self._siblings, may_stop)
+        if command.fork and (forked := command.fork(source)):
+            return forked
         program = None if command.is_shell else _located(command.argv[0], search, places, home)
         return self._folder.traced(partial(spawn, executable=program))
 

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.exec.ipc import own_files
 from swarm.exec.ipc.environment import entered_folder
@@ -32,6 +32,9 @@ from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.workspace.paths import is_filled
 
+if TYPE_CHECKING:
+    from swarm.exec.runtime.programs.warm_scripts import WarmScripts
+
 HOME_VARIABLE: Final = "SWARM_HOME"
 _script_variables: Final[dict[str, str]] = {}
 
@@ -48,11 +51,16 @@ def tell_scripts(variable: str, value: str) -> None:
     _script_variables[variable] = value
 
 
-def run_script(context: TaskContext, inputs: list[TaskInput], stream: Stream) -> list[Output]:
+def run_script(
+    context: TaskContext, inputs: list[TaskInput], stream: Stream, warm: WarmScripts | None = None
+) -> list[Output]:
     """Run the script of an attempt; its one output has the files that it created, or is empty.
 
     The script finds its job's short id in SWARM_JOB, and the node's home in SWARM_HOME. A process is the
     script itself, and no child of it, if SWARM_SCRIPT_PARENT is its parent.
+
+    Args:
+        warm: starts it from a template where that is possible.
 
     Raises:
         AttemptFailed: it could not be started or ended badly.
@@ -94,6 +102,8 @@ def run_script(context: TaskContext, inputs: list[TaskInput], stream: Stream) ->
                 variables[own_files.FOLDER_VARIABLE] = str(tree.seen_folder)
             argv = [sys.executable, "-u", name, *args]
             command = Command(label, argv, place, variables, stdin=stdin, inherited=inherited)
+            if warm is not None:
+                command = running.enter_context(warm.prepared(command, source, context.attempt))
             process = ProgramProcess(context, command, stream, created)
             process.finish()
         if created is None:

@@ -173,6 +173,14 @@ def _spread(text: str) -> None:
         atexit.register(_say_last_line, os.getpid(), time.monotonic(), os.times(), finder)
 
 
+def _be_template(descriptors: str) -> None:
+    """Return only in a fork, which goes on to run the script."""
+    try:
+        importlib.import_module("swarm.exec.runtime.templates.script_template").serve(descriptors)
+    except BaseException:
+        os._exit(1)
+
+
 def _start() -> None:
     if "SWARM_CHECKPOINT_LINE" in os.environ:
         importlib.import_module("flushing").flush_before_writes(os.environ["SWARM_CHECKPOINT"])
@@ -192,6 +200,8 @@ def _start() -> None:
             _spread(text)
         else:
             AfterImport(tuple(_POOLS), _name_the_flag)
+        if descriptors := os.environ.pop("SWARM_TEMPLATE", ""):
+            _be_template(descriptors)
 
 
 if __name__ == "sitecustomize":

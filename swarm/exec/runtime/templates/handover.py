@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Callable, Sequence
 from importlib.machinery import PathFinder
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar, final
+from typing import Any, Final, NamedTuple, TypeVar, cast, final
 
 from swarm.exec.runtime.templates.messages import (
     Fetch,
@@ -29,7 +29,7 @@ from swarm.workspace.paths import UNOBSERVED
 T = TypeVar("T")
 
 _OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH", "PWD")
-_REQUESTS_MAX: Final = 6
+REQUESTS_MAX: Final = 6
 """A template may be outdated, and the next one may end at a module that it cannot share. Either may
 get the request again while it is ending."""
 
@@ -75,6 +75,7 @@ class Handover:
         received: gathers what the node sends while a handover is possible, else None.
         offer: is set by the executor when the task's environment is ready.
         obstacle: why it has not come about.
+        of_node: the variables with which the executor has begun; empty on a node without templates.
     """
 
     def __init__(self) -> None:
@@ -82,6 +83,7 @@ class Handover:
         self.received: bytearray | None = None
         self.offer: Offer | None = None
         self.obstacle = ""
+        self.of_node: dict[str, str] = {}
         self._known: dict[str, Any] = {}
 
     def once(self, name: str, compute: Callable[[], T]) -> T:
@@ -94,7 +96,7 @@ class Handover:
     def open(self, server: socket.socket, place: Place, descriptors: Sequence[int]) -> None:
         """Allow a handover, given the socket to the fork server and the descriptors of a new executor."""
         channel, _, _, page, permits = descriptors
-        self._server, self._place, self._of_node = server, place, dict(os.environ)
+        self._server, self._place, self.of_node = server, place, dict(os.environ)
         self._descriptors, self.received = [channel, 1, 2, os.dup(page), permits], bytearray()
 
     def close(self) -> None:
@@ -117,7 +119,7 @@ class Handover:
         is_needed = not all(map(sys.modules.__contains__, modules))
         if is_needed and self.offer and (settings := self._settings(self.offer, setup)):
             with contextlib.suppress(OSError):  # out of descriptors or memory
-                for _ in range(_REQUESTS_MAX):
+                for _ in range(REQUESTS_MAX):
                     if self._ask(self.offer, Request(settings, tuple(modules), stays)):
                         break
         self.close()
@@ -125,18 +127,22 @@ class Handover:
             os.access(path, os.F_OK)
 
     def _settings(self, offer: Offer, setup: Sequence[Callable[[], object]]) -> Settings | None:
-        changed = [name for name, _ in os.environ.items() - self._of_node.items()]
+        changed = [name for name, _ in os.environ.items() - self.of_node.items()]
         private = sorted([one for one in changed if one in _OF_THE_EXECUTOR or one.startswith("SWARM_")])
         variables = sorted([one for one in os.environ.items() if one[0] not in private])
-        projects = filter(os.path.isabs, project_folders())
-        for folder in {self._place.home, os.path.realpath(self._place.home), *projects}:
-            if any([folder in value for name, value in variables if name in changed]):
-                self.obstacle = "a variable names a file of the project"
-                return None
+        if self.names_project(dict(variables), project_folders()):
+            self.obstacle = "a variable names a file of the project"
+            return None
         path, patches = filter(is_installed_folder, sys.path), pickle.dumps([*offer.setup, *setup])
         return Settings(
             tuple(variables), tuple(private), tuple(path), offer.prefix, patches, self._place.is_own
         )
+
+    def names_project(self, variables: dict[str, str], projects: list[str]) -> bool:
+        """Return whether a variable that is not the node's has a path that only traced processes find."""
+        folders = {self._place.home, os.path.realpath(self._place.home), *filter(os.path.isabs, projects)}
+        values = [value for _, value in variables.items() - self.of_node.items()]
+        return any([folder in value for folder in folders for value in values])
 
     def _ask(self, offer: Offer, request: Request) -> bool:
         """Return False if the template has ended. After a handover, this process is killed instead."""
@@ -144,11 +150,9 @@ class Handover:
         with line:
             with theirs:
                 send(self._server, request, [theirs.fileno()])
-            while isinstance(answer := receive(line)[0], Fetch):
-                send(line, offer.fetch(*answer))
-            if answer is None:
+            if (answer := await_imports(line, offer.fetch)) is None:
                 return False
-            self.obstacle = answer if isinstance(answer, str) else _found_here(answer)
+            self.obstacle = answer if isinstance(answer, str) else found_in(project_folders(), answer)
             if self.obstacle or request.is_ahead:
                 return True
             offer.flush()
@@ -162,10 +166,17 @@ class Handover:
         return False
 
 
-def _found_here(lookups: Lookups) -> str:
-    """Return what the imports would have found in this executor and not in the template, "" for nothing."""
+def await_imports(line: socket.socket, fetch: Callable[[str, str], bool]) -> Lookups | str | None:
+    """Return the answer to a `Request`: a text if it is refused, and None if the template has ended."""
+    while isinstance(answer := receive(line)[0], Fetch):
+        send(line, fetch(*answer))
+    return cast("Lookups | str | None", answer)
+
+
+def found_in(folders: list[str], lookups: Lookups) -> str:
+    """Return what the imports would have found here, with further folders in `sys.path`; "" for nothing."""
     modules = (lookups.modules | lookups.preloaded) - {"swarm", "__main__", "sitecustomize", "usercustomize"}
-    for folder in filter(os.path.lexists, project_folders()):
+    for folder in filter(os.path.lexists, folders):
         is_listed = Path(folder).is_dir()  # else it is an archive
         names = os.listdir(folder + UNOBSERVED) if is_listed else modules  # noqa: PTH208 - it drops dots
         for module in modules.intersection([one.partition(".")[0] for one in names]):

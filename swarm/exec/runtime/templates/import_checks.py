@@ -26,6 +26,8 @@ _MAY_ASK_DIRECTORY: Final = frozenset(["multiprocessing", "rich"])
 """They keep it only to complete the relative path of a script."""
 _MAY_LIST_VARIABLES: Final = frozenset(["dask", "fsspec", "networkx"])
 """They pick those that begin with their own names."""
+_STARTERS: Final = ("__main__", "sitecustomize")
+"""The modules in which templates live."""
 _FORKABLE_THREADS: Final = ("jemalloc_bg_thd\n",)
 """The allocator of PyArrow does without its thread in a fork."""
 
@@ -141,7 +143,7 @@ class ImportChecks:
 def _importing(frame: FrameType | None) -> str:
     """Return the innermost module that is being imported, "" between imports."""
     for one, _ in walk_stack(frame):
-        if one.f_code is ImportChecks.check.__code__ or one.f_globals.get("__name__") == "__main__":
+        if one.f_code is ImportChecks.check.__code__ or one.f_globals.get("__name__") in _STARTERS:
             break
         if one.f_code.co_name == "<module>":
             return str(one.f_globals.get("__name__"))

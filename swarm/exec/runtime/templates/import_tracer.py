@@ -62,6 +62,8 @@ def traced(roots: tuple[str, ...], status: Status, used: set[str], absent: set[s
         used, absent: get the paths that the block has used in those folders, and has missed elsewhere.
     """
     opens.check_support()
+    # Whatever has started the node may have blocked one, as `perf` does.
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGWINCH, ENTROPY, DIRECTORY, SCAN])
     line, theirs = socket.socketpair()
     with line:
         pid = fork_server(_Tracer(roots, status).serve, theirs)

@@ -33,14 +33,16 @@ class Settings(NamedTuple):
         prefix: of the virtual environment that it has entered, "" for none.
         setup: a pickled list of the functions by which swarm has patched Python.
         is_own: whether it has normal priority.
+        script: for a template of scripts, the absolute path that its forks run.
     """
 
     variables: tuple[tuple[str, str], ...]
     private: tuple[str, ...]
-    path: tuple[str, ...]
-    prefix: str
-    setup: bytes
-    is_own: bool
+    path: tuple[str, ...] = ()
+    prefix: str = ""
+    setup: bytes = b""
+    is_own: bool = False
+    script: str = ""
 
 
 class Request(NamedTuple):
@@ -84,6 +86,24 @@ class Takeover(NamedTuple):
 
     generation: int
     pid: int
+
+
+class Launch(NamedTuple):
+    """For a template of scripts, with the three standard streams. The fork answers with its process id.
+
+    Attributes:
+        argv, folder, variables: as for a new Python.
+        added: the folders of its PYTHONPATH that the template does not have.
+        tracer: the process that is to trace it. The executor confirms that it does.
+        stops: the arguments of `swarm.workspace.opens.install_filter`.
+    """
+
+    argv: list[str]
+    folder: str
+    variables: dict[str, str]
+    added: list[str]
+    tracer: int
+    stops: tuple[tuple[int, ...], bool]
 
 
 def socket_pair() -> tuple[socket.socket, socket.socket]:

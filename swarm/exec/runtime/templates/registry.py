@@ -1,4 +1,4 @@
-"""The templates of a fork server: which one serves a request, and which imports cannot be shared."""
+"""The templates of a fork server or an executor: which serves a request, and what cannot be shared."""
 
 from __future__ import annotations
 
@@ -23,11 +23,21 @@ _STATUS: Final = struct.Struct("if248p")
 
 @final
 class Status:
-    """Shared memory in which a template says what it would mean if it ended now."""
+    """Shared memory in which a template says what it would mean if it ended now.
 
-    def __init__(self) -> None:
-        self._page = mmap.mmap(-1, _STATUS.size)
+    Args:
+        file: a descriptor of that memory, for a template that is no fork; the caller closes it.
+    """
+
+    def __init__(self, file: int = -1) -> None:
+        if file >= 0:
+            os.ftruncate(file, _STATUS.size)
+        self._page = mmap.mmap(file, _STATUS.size)
         self.begin(0)
+
+    def close(self) -> None:
+        """Give up the memory."""
+        self._page.close()
 
     def begin(self, position: int) -> None:
         """Note that so many modules are imported, and that the next one would be to blame."""
@@ -45,8 +55,11 @@ class Status:
 
 @final
 class _Template:
+    status: Status
+
     def __init__(self, request: Request, line: socket.socket) -> None:
-        self.request, self.line, self.status = request, line, Status()
+        self.request = request
+        self.line = line
 
     def is_importing(self) -> bool:
         return self.status.read()[0] < len(self.request.modules)
@@ -57,11 +70,15 @@ class Registry:
     """Never waits for a template, which may be stopped.
 
     Args:
-        start: forks a template with these settings, socket and status, and returns its id; raises OSError.
+        start: starts a template, given settings and a socket; returns its id and status; raises OSError.
+        count_max: how many templates it keeps.
     """
 
-    def __init__(self, start: Callable[[Settings, socket.socket, Status], int]) -> None:
+    def __init__(
+        self, start: Callable[[Settings, socket.socket], tuple[int, Status]], count_max: int = COUNT_MAX
+    ) -> None:
         self._start = start
+        self._count_max = count_max
         self._templates: dict[int, _Template] = {}
         """by process id, the least recently used first"""
         self._refused: list[tuple[Request, float, str]] = []
@@ -118,7 +135,7 @@ class Registry:
         return max(found, key=lambda pid: len(self._templates[pid].request.modules), default=0)
 
     def _add(self, request: Request) -> int:
-        if len(self._templates) >= COUNT_MAX:
+        if len(self._templates) >= self._count_max:
             if not (idle := [pid for pid, one in self._templates.items() if not one.is_importing()]):
                 return 0
             self.end(idle[0])
@@ -127,7 +144,7 @@ class Registry:
             ours.setblocking(False)
             template = self._templates[0] = _Template(request, ours)  # so that the fork closes it
             with theirs:
-                pid = self._start(request.settings, theirs, template.status)
+                pid, template.status = self._start(request.settings, theirs)
         except OSError:
             return 0
         finally:

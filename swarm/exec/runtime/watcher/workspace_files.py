@@ -92,6 +92,17 @@ class WorkspaceFiles:
             self.steps = Overlay(self.tree, self.manifest, self._open_layer, layers)
         return self.steps
 
+    def module_names(self) -> set[str]:
+        """Return the top-level modules that the workspace has with any of its folders in `sys.path`."""
+        entries = self.manifest.entries
+        paths = [
+            name.removesuffix("/__init__.py") for name in entries if name.endswith((".py", ".pyc", ".so"))
+        ]
+        places = [path.rpartition("/") for path in paths]
+        return {
+            name.partition(".")[0] for folder, _, name in places if f"{folder}/__init__.py" not in entries
+        }
+
     def load(
         self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput, passes_files: bool
     ) -> list[object]:
