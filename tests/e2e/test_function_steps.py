@@ -367,3 +367,21 @@ def test_the_disk_option_counts_only_what_a_task_writes(project):
         'write(name, "small")', '[write(f"{name}{at}", "x" * 2_000_000) for at in range(3)]'
     )
     assert "more than its disk" in run(project, greedy, code=1).stderr
+
+
+@pytest.mark.gate
+def test_tasks_with_many_parents_in_common_see_their_files(project):
+    body = """
+    def part(number):
+        write(f"parts/{number}", "x")
+        return bytes(100_000 if number % 2 else 1)
+    def count(*parts): return len(os.listdir("parts")), sum(map(len, parts))
+    for number in range(20):
+        add(number, part, number)
+    for name in "abc":
+        add(name, count)
+        graph.add_edges_from([(number, name) for number in range(20)])
+    with swarm.connect() as mesh:
+        print(set(mesh.run_graph(graph).results().values()))
+    """
+    assert run(project, body, way="python").stdout == "{(20, 1000010)}\n"
