@@ -241,6 +241,130 @@ for row in range(TILES):
 tasks["join"] = join, [], [name for name in tasks if name.startswith("shrink")]
 """
 
+# The SVD of a tall matrix, as `dask.array.linalg.svd`: 48 blocks of 4 MB are factored, their small factors
+# are joined, and the outcome goes back to every block. Selections split each pair of factors.
+GRAPHS["svd"] = """
+import numpy as np
+BLOCKS, ROWS, COLUMNS = 48, 8_000, 64
+
+def make(block):
+    return np.random.default_rng(block).random((ROWS, COLUMNS))
+
+def factor(block):
+    return tuple(np.linalg.qr(block))
+
+def pick(number, parts):
+    return parts[number]
+
+def join(*triangles):
+    basis, triangle = np.linalg.qr(np.vstack(triangles))
+    return np.split(basis @ np.linalg.svd(triangle)[0], BLOCKS)
+
+def rotate(basis, rotation):
+    return basis @ rotation
+
+def leverage(vectors):
+    return float((vectors**2).sum(1).max())
+
+def total(*parts):
+    return round(sum(parts), 10)
+
+tasks = {}
+for i in range(BLOCKS):
+    tasks[f"make {i}"] = make, [i], []
+    tasks[f"factor {i}"] = factor, [], [f"make {i}"]
+    tasks[f"basis {i}"] = pick, [0], [f"factor {i}"]
+    tasks[f"triangle {i}"] = pick, [1], [f"factor {i}"]
+tasks["join"] = join, [], [f"triangle {i}" for i in range(BLOCKS)]
+for i in range(BLOCKS):
+    tasks[f"rotation {i}"] = pick, [i], ["join"]
+    tasks[f"rotate {i}"] = rotate, [], [f"basis {i}", f"rotation {i}"]
+    tasks[f"leverage {i}"] = leverage, [], [f"rotate {i}"]
+tasks["total"] = total, [], [f"leverage {i}" for i in range(BLOCKS)]
+"""
+
+# Anomalies of a climate series, as with xarray's `groupby("time.month")`: 8 years of 12 fields of 2 MB. Each
+# field is needed twice, for the mean of its month and again when that mean is known.
+GRAPHS["anomaly"] = """
+import numpy as np
+YEARS, MONTHS, SIDE = 8, 12, 500
+
+def load(year, month):
+    return np.random.default_rng([year, month]).gamma(2 + month, size=(SIDE, SIDE))
+
+def add(*fields):
+    return sum(fields)
+
+def subtract(field, summed):
+    return field - summed / YEARS
+
+def extreme(anomaly):
+    return float(np.percentile(anomaly, 99))
+
+def total(*parts):
+    return round(sum(parts), 6)
+
+tasks = {f"load {year} {month}": (load, [year, month], []) for year in range(YEARS) for month in range(MONTHS)}
+for month in range(MONTHS):
+    for first in range(0, YEARS, 4):
+        tasks[f"add {month} {first}"] = add, [], [f"load {year} {month}" for year in range(first, first + 4)]
+    tasks[f"sum {month}"] = add, [], [f"add {month} {first}" for first in range(0, YEARS, 4)]
+    for year in range(YEARS):
+        tasks[f"subtract {year} {month}"] = subtract, [], [f"load {year} {month}", f"sum {month}"]
+        tasks[f"extreme {year} {month}"] = extreme, [], [f"subtract {year} {month}"]
+tasks["total"] = total, [], [name for name in tasks if name.startswith("extreme")]
+"""
+
+# A join of two tables, as `dask.dataframe.merge` with a shuffle of tasks: 12 parts of orders and 6 of
+# customers are split by their key into 8 pieces each, joined, and summed by country.
+GRAPHS["join"] = """
+import numpy as np
+import pandas as pd
+ORDER_PARTS, CUSTOMER_PARTS, BUCKETS, ROWS = 12, 6, 8, 200_000
+
+def orders(part):
+    random = np.random.default_rng(part)
+    keys = random.integers(0, CUSTOMER_PARTS * ROWS // 2, ROWS)
+    return pd.DataFrame({"key": keys, "cents": random.integers(0, 10**6, ROWS), "day": random.integers(0, 365, ROWS)})
+
+def customers(part):
+    keys = np.arange(part * ROWS // 2, (part + 1) * ROWS // 2)
+    return pd.DataFrame({"key": keys, "country": keys * 7919 % 200, "age": keys % 70})
+
+def split(table):
+    buckets = pd.util.hash_pandas_object(table.key, index=False) % BUCKETS
+    return [piece.reset_index(drop=True) for _, piece in table.groupby(buckets)]
+
+def pick(number, pieces):
+    return pieces[number]
+
+def concat(*pieces):
+    return pd.concat(pieces, ignore_index=True)
+
+def merge(left, right):
+    return left.merge(right, on="key")
+
+def by_country(table):
+    return table[table.day < 4 * table.age].groupby("country").cents.sum()
+
+def total(*parts):
+    return int(pd.concat(parts).groupby(level=0).sum().max())
+
+tasks = {}
+for side, (load, count) in enumerate([(orders, ORDER_PARTS), (customers, CUSTOMER_PARTS)]):
+    for i in range(count):
+        tasks[f"{load.__name__} {i}"] = load, [i], []
+        tasks[f"split {side} {i}"] = split, [], [f"{load.__name__} {i}"]
+        for j in range(BUCKETS):
+            tasks[f"pick {side} {i} {j}"] = pick, [j], [f"split {side} {i}"]
+    for j in range(BUCKETS):
+        tasks[f"concat {side} {j}"] = concat, [], [f"pick {side} {i} {j}" for i in range(count)]
+for j in range(BUCKETS):
+    tasks[f"merge {j}"] = merge, [], [f"concat 0 {j}", f"concat 1 {j}"]
+    tasks[f"sum {j}"] = by_country, [], [f"merge {j}"]
+tasks["total"] = total, [], [f"sum {j}" for j in range(BUCKETS)]
+"""
+
 # For each system: its imports, the ending for a graph, and the ending for the iterative program.
 SYSTEMS = {}
 SYSTEMS["plain"] = (
