@@ -47,16 +47,17 @@ class Executor:
 
 
 def named_inputs(task: ExecutorTask) -> list[InputValue]:
-    """Return the inputs that the leader named: not the large members that follow a task's only group."""
+    """Return the inputs that the leader named: not the large members that follow a task's leading groups."""
     if not task.inputs or task.inputs[0].encoding != ENCODING_GROUP:
         return task.inputs
-    packed = task.inputs[0].data
-    if packed is not None:
-        wanted = [member.digest for member in GroupDescription(packed).stored]
-        assert wanted == [one.digest for one in task.inputs[1:]], (
-            "S8: a task runs on other members than its group's"
+    groups = [given for given in task.inputs if given.encoding == ENCODING_GROUP]
+    described = [GroupDescription(group.data) for group in groups if group.data is not None]
+    if len(described) == len(groups):
+        wanted = [member.digest for group in described for member in group.stored]
+        assert wanted == [one.digest for one in task.inputs[len(groups) :]], (
+            "S8: a task runs on other members than its groups'"
         )
-    return task.inputs[:1]
+    return groups
 
 
 def run_time_s(task: ExecutorTask) -> float:

@@ -18,7 +18,7 @@ from tests.mesh_processes import wait_for
 
 @pytest.fixture(scope="module")
 def mesh():
-    with swarm.local(nodes=2, cores=1) as opened:
+    with swarm.local(nodes=2, cores=1, workspace=False) as opened:
         yield opened
 
 
@@ -231,3 +231,19 @@ def test_records_are_kept_as_they_were_yielded(mesh):
 
     made = mesh.options(slices=1).submit(lambda: [rows()])
     assert [row["n"] for _, row in made.result()] == list(range(10))
+
+
+@pytest.mark.gate
+def test_a_task_with_very_many_inputs_has_them_in_bounded_groups(mesh, edges, monkeypatch):
+    monkeypatch.setattr("swarm.client.jobs.building.groups.MEMBERS_MAX", 8)
+    graph = networkx.DiGraph()
+    graph.add_node("all", task=lambda *parts: [len(part) for part in parts])
+    sizes = [100_000 if number % 7 == 0 else number for number in range(30)]
+    for number, size in enumerate(sizes):
+        graph.add_node(number, task=swarm.task(bytes, size))
+        graph.add_edge(number, "all", argument=number)
+    assert mesh.run_graph(graph).result() == sizes
+    assert max(edges.values()) == 8
+    parts = [mesh.submit(pieces, member, 1) for member in range(20)]
+    assert mesh.submit(lambda found: found, [*parts, *parts]).result() == 2 * mesh.gather(parts)
+    assert max(edges.values()) == 8

@@ -11,7 +11,7 @@ from swarm.core.durability import Durability
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec, data_payload
-from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA
+from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP
 
 PART_TASKS_MAX: Final = 2_500
 """A node reads a part in one step, which has to be short on a small board too."""
@@ -215,6 +215,7 @@ class PendingTask:
 def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED, most: int = PART_TASKS_MAX) -> int:
     """Return how many of the pending tasks fit into one part, and into a weight of `room`."""
     size, uploaded, has_work = 0, 0, False
+    members = 0
     for count, task in enumerate(pending):
         if uploaded > PART_UPLOAD_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
             return count  # no task begins before all uploads of its part have arrived
@@ -222,6 +223,9 @@ def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED, most: int =
         payload_size = task.payload_size()
         size += payload_size + len(task.signature) + 8 * len(task.inputs)
         room -= payload_size + task.upload_size + TASK_WEIGHT
+        if members > PART_TASKS_MAX:
+            return count  # a member of a group costs the leader about as much as a task
+        members += len(task.inputs) // 2 if task.kind == KIND_GROUP else 0
         if (count and (count >= most or size > PART_BYTES_MAX)) or (room < 0 and has_work):
             return count
         has_work = has_work or task.kind != KIND_DATA or task.is_kept is None

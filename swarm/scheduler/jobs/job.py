@@ -135,7 +135,10 @@ class Job:
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
         retry_plan, has_lost_segments, digests: see `resubmit` and `reruns.submitted`.
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
+        data_members: of each group, those that are data.
+        idle_groups: large ones that nobody needs any more; `release_groups` releases them.
         task_count, work_count: how many it has had, and how many of those are not data.
+        member_count: of all groups that it has had.
         meta: that of its first part.
         digest_key: the `DIGEST_KEY` in it, b"" for none.
         items: done and in all, as its client has reported them to this leader; -1 where unknown.
@@ -239,6 +242,9 @@ class Job:
         self.retry_plan: object = None
         self.digests: list[bytes] = []
         self.groups: dict[int, dict[NodeId, int]] = {}
+        self.data_members: dict[int, list[int]] = {}
+        self.idle_groups: dict[int, bool] = {}
+        self.member_count = 0
         self._ready_groups: list[Task] = []
         self._is_linking = False
         self.has_lost_segments = False
@@ -417,12 +423,12 @@ class Job:
         self.add_waiting(estimates)
 
     def add_waiting(self, estimates: Estimates, most: int = INDEX_MAX) -> int:
-        """Add the next tasks of the parts that have come, about `most`; return how many.
+        """Add the next tasks of the parts that have come, about `most`; return their `size`.
 
         A session takes all: a checkpoint must not meet half a part, and its client bounds its parts.
         """
-        count = self.task_count
-        while self.has_waiting() and (self.is_session or self.task_count - count < most):
+        count = self.size()
+        while self.has_waiting() and (self.is_session or self.size() - count < most):
             part = self._rest
             if part is None:
                 part = self.parts_waiting.pop(self.parts_added)
@@ -433,7 +439,11 @@ class Job:
                 part = JobPart(part.first_task, part.meta, part.tasks[:most], part.blob)
             self._append(part, estimates)
         self.changed = True
-        return self.task_count - count
+        return self.size() - count
+
+    def size(self) -> int:
+        """Return the work that it was to add its parts, in tasks; each member of a group counts as one."""
+        return self.task_count + self.member_count
 
     def has_waiting(self) -> bool:
         """Return whether `add_waiting` has more to add."""
@@ -577,8 +587,11 @@ class Job:
     def _link(self, task: Task) -> None:
         self.tasks.put(task)
         task.klass = self._class_of(task.spec.options)
-        if task.spec.kind == KIND_GROUP:
+        is_group = task.spec.kind == KIND_GROUP
+        if is_group:
             self.groups[task.index] = {}
+            self.data_members[task.index] = []
+            self.member_count += len(task.spec.inputs) // 2
         if task.spec.options.tolerated:
             self._tolerated[task.index] = tolerated_producers(task)
         consumes = 1 if task.is_consuming() else 0
@@ -586,6 +599,8 @@ class Job:
             source = self.tasks.get(producer) or self._stand_in(producer)
             source.dependents.append(task.index)
             source.consumers_left += consumes
+            if is_group and source.spec.kind == KIND_DATA:
+                self.data_members[task.index].append(producer)
 
     def tolerates(self, index: int, producer: int) -> bool:
         """Return whether a producer has failed, and a task goes on without it. A cancellation ends both."""
@@ -618,6 +633,8 @@ class Job:
         self.ready = []
         self.checkpointed = []
         self.groups = {}
+        self.data_members = {}
+        self.idle_groups = {}
         self.backlog = [fanout for fanout in self.backlog if fanout.failure is not None]
         self.done = 0
         self.failed = 0
@@ -1140,17 +1157,32 @@ class Job:
         source.consumers_left -= 1
         self.release_if_idle(source)
 
-    def release_if_idle(self, task: Task) -> None:
-        """Release outputs that nobody needs, unless they could not be had again: data, and what differs."""
+    def release_groups(self) -> None:
+        """Release one slice of the `idle_groups`, unless they are needed again."""
+        room = self.slice_tasks
+        while room > 0 and self.idle_groups:
+            group = self.tasks[self.idle_groups.popitem()[0]]
+            room -= len(group.spec.inputs) // 2
+            self.release_if_idle(group, True)
+
+    def release_if_idle(self, task: Task, is_due: bool = False) -> None:
+        """Release outputs that nobody needs, unless they could not be had again: data, and what differs.
+
+        A large group waits until it `is_due`, since a task may end that has used many of them.
+        """
         if self.has_layers and not task.consumers_left and task.state == DONE and self.has_all_parts():
             self.layers.forget_stack(task)
         is_unique = task.spec.kind == KIND_DATA or task.is_unsure
         if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
             if self._is_for_retry(task):
                 return
+            holds_members = task.spec.kind == KIND_GROUP and task.is_consuming()
+            if holds_members and not is_due and 2 * len(task.spec.inputs) > self.slice_tasks:
+                self.idle_groups[task.index] = True
+                return
             task.is_released = True
             self.released.append(task.index)
-            if task.spec.kind == KIND_GROUP and task.is_consuming():
+            if holds_members:
                 described = task.copies
                 forget_bytes(task)
                 task.copies = described

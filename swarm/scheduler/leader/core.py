@@ -325,15 +325,13 @@ class Scheduler:
         if job.is_loading and not self._takeover.loads[item.job].has_parts:
             return
         if job.is_loading or job.verdict or not self.background.has(item.job):
-            count = job.task_count
+            size = job.size()
             self._intake.add_part(job, record, item, now)
             if job.is_loading or job.verdict:
                 while job.has_waiting():  # rare: its part came late
                     take_waiting(job, self.dispatcher.estimates)
-            elif job.task_count - count > job.slice_tasks:
-                self.background.add(
-                    item.job, self._intake.read_parts(job, record, job.task_count - count), now
-                )
+            elif job.size() - size > job.slice_tasks:
+                self.background.add(item.job, self._intake.read_parts(job, record, job.size() - size), now)
 
     def _on_intent(self, job_id: JobId, what: int, now: float) -> None:
         record = self._records.record(job_id)
@@ -648,8 +646,9 @@ class Scheduler:
 
     def _tidy(self, job: Job, now: float) -> None:
         """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
-        if job.backlog and not self._timers.is_set(TIMER_SLICE, job.job):
+        if (job.backlog or job.idle_groups) and not self._timers.is_set(TIMER_SLICE, job.job):
             job.work_off()
+            job.release_groups()
             self._completions.apply_unblocked(job, now)
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.results.note_released(job)

@@ -52,7 +52,8 @@ class Intake:
         read: dict[int, bool] = {}
         while True:
             yield cost
-            self._touched[job.job], count = True, job.task_count
+            self._touched[job.job] = True
+            size = job.size()
             if job.has_waiting():
                 cost = take_waiting(job, self._dispatcher.estimates)
                 continue
@@ -63,7 +64,7 @@ class Intake:
                 return
             read[number] = True
             self.add_part(job, record, News(NEWS_PART, job.job, number), self._background.now)
-            cost = job.task_count - count + len(record.parts[number]) // 256
+            cost = job.size() - size + len(record.parts[number]) // 256
 
     def add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:
         """Add one part of a record to its job."""

@@ -66,6 +66,7 @@ class JobEnds:
         if (
             job.verdict
             or not job.is_complete()
+            or job.idle_groups
             or self._takeover.may_recompute(job)
             or self._background.has(job.job)
         ):

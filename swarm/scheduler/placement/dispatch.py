@@ -33,7 +33,7 @@ from swarm.scheduler.placement.decisions import (
     WHY_ONLY_FIT,
     WHY_SECOND_RUN,
 )
-from swarm.scheduler.placement.group_orders import describe_groups
+from swarm.scheduler.placement.group_orders import describe_groups, needs_slices
 from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
 from swarm.scheduler.placement.maps import Maps
@@ -100,6 +100,8 @@ CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
 NAMED_MAX: Final = 8
+DESCRIBING_PAUSE_S: Final = 0.005
+"""Between two slices of the groups of one task; see `group_orders`."""
 
 
 class Dispatcher:
@@ -506,6 +508,11 @@ class Dispatcher:
         return ""
 
     def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
+        if job.groups and needs_slices(job, task, worker.node):
+            self._describe_groups(job, task, worker.node, job.slice_tasks)
+            task.not_before = self.now + DESCRIBING_PAUSE_S
+            job.push_back(task)
+            return
         self.shares.note_given(task.spec.options)
         self.give(job, task, worker, False, is_planned)  # a plan may leave other nodes idle on purpose
         self._run_ahead(job, task, worker)
@@ -608,11 +615,15 @@ class Dispatcher:
     def _is_intermediate(self, job: Job, task: Task) -> bool:
         """Return whether only tasks need a task's result, and can fetch it from its node.
 
-        The members of a group travel in its description, once for all tasks of a node.
+        The members of a group with several readers travel in its description, once for all tasks of a node.
         """
         if task.is_kept or not task.dependents or job.has_validation or job.has_steps:
             return False
-        return self._can_all_copy and self.now >= self._cuts_until and task.dependents[0] not in job.groups
+        if task.dependents[0] in job.groups:
+            group = job.tasks[task.dependents[0]]
+            if len(group.dependents) != 1 or group.spec.payload:
+                return False
+        return self._can_all_copy and self.now >= self._cuts_until
 
     def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
         """Order a node to compare two results of a task; return the number of that attempt."""
@@ -626,8 +637,8 @@ class Dispatcher:
         self._assign.setdefault(worker.node, []).append(order.to_wire())
         return attempt
 
-    def _describe_groups(self, job: Job, task: Task, node: NodeId) -> None:
-        if job.groups and (rows := describe_groups(job, task, node)):
+    def _describe_groups(self, job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -> None:
+        if job.groups and (rows := describe_groups(job, task, node, most)):
             self._bring.setdefault(node, []).extend(rows)
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:

@@ -1,13 +1,14 @@
 """What placement needs of groups (`swarm.scheduler.jobs.groups`): descriptions, and bytes by node.
 
-Both take a pass over the members, once for each node and not for each reader.
+Both take a pass over the members, once for each node and not for each reader. A task with thousands of inputs
+has them in many groups, which are described to its node over several steps before it is given out.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import NodeId
+from swarm.core.ids import INDEX_MAX, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.wire.codec import pack
@@ -17,15 +18,32 @@ from swarm.wire.orders import InputRef
 
 DESCRIBED_BYTES_MAX: Final = 1024 * 1024
 """Of the small outputs inside one description; the others go ahead as objects of their own."""
+SAMPLE_MIN: Final = 50
+"""Of a large group, between so many members and twice as many tell how many bytes a node lacks."""
 
 
-def describe_groups(job: Job, task: Task, node: NodeId) -> list[object]:
-    """Return the rows of an OBJECT_GIVE for the groups of a task that a node has not been told of."""
+def _undescribed(job: Job, task: Task, node: NodeId) -> list[Task]:
+    groups = [job.tasks[index] for index in dict.fromkeys(task.spec.inputs[::2]) if index in job.groups]
+    return [group for group in groups if group.outputs is not None and node not in group.copies]
+
+
+def needs_slices(job: Job, task: Task, node: NodeId) -> bool:
+    """Return whether it takes more than one step to describe the groups of a task to a node."""
+    groups = _undescribed(job, task, node)
+    return sum([len(group.spec.inputs) // 2 for group in groups[:-1]]) >= job.slice_tasks
+
+
+def describe_groups(job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -> list[object]:
+    """Return the rows of an OBJECT_GIVE for the groups of a task that a node has not been told of.
+
+    It stops after the group with which it has described `most` members.
+    """
     rows: list[object] = []
-    for index in task.spec.inputs[::2]:
-        group = job.tasks[index] if index in job.groups else None
-        if group is None or group.outputs is None or node in group.copies:
-            continue
+    for group in _undescribed(job, task, node):
+        if most <= 0:
+            break
+        assert group.outputs is not None, "only a group that is done is described"
+        most -= len(group.spec.inputs) // 2
         group.copies[node] = {}
         members: list[object] = []
         inputs, room = group.spec.inputs, DESCRIBED_BYTES_MAX
@@ -50,7 +68,7 @@ def describe_groups(job: Job, task: Task, node: NodeId) -> list[object]:
             ref = InputRef(member.index, output, made.digest, made.size, made.encoding, data, holders)
             members.append(ref.to_wire())
         packed = pack([group.outputs[0].digest, len(group.spec.payload) > 0, members])
-        rows.append([job.job, index, 0, len(packed), ENCODING_GROUP, packed])
+        rows.append([job.job, group.index, 0, len(packed), ENCODING_GROUP, packed])
     return rows
 
 
@@ -61,9 +79,10 @@ def missing_group_bytes(job: Job, group: Task, node: NodeId) -> int:
     known = job.groups[group.index]
     if node not in known:
         inputs, total = group.spec.inputs, 0
-        for position in range(0, len(inputs), 2):
+        stride = max(len(inputs) // 2 // SAMPLE_MIN, 1)
+        for position in range(0, len(inputs), 2 * stride):
             member, output = job.tasks[inputs[position]], inputs[position + 1]
             if member.outputs is not None and not member.is_at(node, output):
-                total += member.outputs[output].size
+                total += stride * member.outputs[output].size
         known[node] = total // group.spec.output_count
     return known[node]

@@ -16,7 +16,7 @@ from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, own_inputs, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, FAILED, WAITING, Task
-from swarm.scheduler.placement.group_orders import missing_group_bytes
+from swarm.scheduler.placement.group_orders import missing_group_bytes, needs_slices
 from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
 from swarm.scheduler.placement.losses import loss_cost_s
@@ -241,7 +241,7 @@ def _start_delay_s(worker: Worker, cpus: float) -> float:
 
 def lacking_data(job: Job, task: Task) -> int:
     """Return an input of a task that the client brought and no node has at present, -1 when there is none."""
-    for index in producers_of(task):
+    for index in job.data_members[task.index] if task.index in job.groups else producers_of(task):
         source = job.tasks[index]
         if source.spec.kind == KIND_DATA and not is_available(source):
             return index
@@ -282,6 +282,8 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
     if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
+        return None
+    if len(best.spec.inputs) > job.slice_tasks or (job.groups and needs_slices(job, best, worker.node)):
         return None
     if best.spec.options.validation is not None or (best.avoided is not None and worker.node in best.avoided):
         return None

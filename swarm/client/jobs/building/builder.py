@@ -502,9 +502,7 @@ class JobBuilder:
 
     def _may_group(self, options: TaskOptions) -> bool:
         """Return whether groups and slices may be used for a task that does not ask for them."""
-        if options.validation is not None or options.tolerated:  # a group fails as a whole
-            return False
-        return self.is_plain() and self.mesh_level() > 0
+        return _suits_groups(options) and self.is_plain() and self.mesh_level() > 0
 
     def add_task(
         self,
@@ -1011,6 +1009,7 @@ class JobBuilder:
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:
         """Give a task its inputs, appending the data and groups among them."""
+        may_cut = _suits_groups(task.options)
         may_share = len(inputs.sources) >= MEMBERS_MIN and self._may_group(task.options)
         may_share = may_share and self.templates.keys().isdisjoint(
             [source[0] for source in inputs.sources if isinstance(source, tuple)]
@@ -1019,7 +1018,7 @@ class JobBuilder:
         for kind, run in itertools.groupby(inputs.sources, type):
             if kind is tuple:
                 results = cast("list[tuple[int, int]]", list(run))
-                self.groups.number(results, task.inputs, may_share, self.is_checkpointed)
+                self.groups.number(results, task.inputs, may_cut, may_share, self.is_checkpointed)
                 continue
             for data in cast("Iterable[Data]", run):
                 if data.key in keys:  # equal results of two futures
@@ -1216,3 +1215,7 @@ def _on_any_mesh(task: PendingTask) -> PendingTask:
     """Return a task without the last tag of `swarm.client.jobs.tracing`, which depends on the nodes."""
     tags = task.options.tags
     return replace(task, options=changed(task.options, tags=tags[:-1])) if TRACES_TAG in tags else task
+
+
+def _suits_groups(options: TaskOptions) -> bool:
+    return options.validation is None and not options.tolerated  # a group fails as a whole

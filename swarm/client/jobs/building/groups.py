@@ -1,7 +1,8 @@
 """Replacing runs of a task's inputs by groups, so that M tasks which feed R others cost M + R edges.
 
 The executor puts the members back in place of a group, so the pickled arguments stay as they are. Slices
-always go through a group. Other inputs do from the second time that a run of `MEMBERS_MIN` is used.
+always go through a group. Other inputs do from the second time that a run of `MEMBERS_MIN` is used, and at
+once if a run is longer than `MEMBERS_MAX`: the leader handles a group in one step, without a heartbeat.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from swarm.wire.messages import ENCODING_SLICE, KIND_GROUP
 from swarm.wire.slices import slices_untrusted
 
 MEMBERS_MIN: Final = 16
+MEMBERS_MAX: Final = 1_000
 SLICES_MIN: Final = 16
 """From so many numbered outputs on, a task writes them as one indexed object."""
 _SEEN_MAX: Final = 100_000
@@ -48,17 +50,20 @@ class JobGroups:
         self._by_first: dict[Source, tuple[Source, ...]] = {}
         self._seen: dict[Source, tuple[tuple[Source, ...], int]] = {}
 
-    def number(self, sources: list[Source], flat: list[int], may_share: bool, is_kept: bool) -> None:
+    def number(
+        self, sources: list[Source], flat: list[int], may_cut: bool, may_share: bool, is_kept: bool
+    ) -> None:
         """Append inputs as numbers of task and output in turn.
 
         Args:
             sources: consecutive inputs of a task.
             flat: gets the numbers.
-            may_share: whether results that are no slices may go through groups.
+            may_cut, may_share: whether results that are no slices may go through groups because they are
+                many, and because another task has them too.
             is_kept: whether the mesh keeps new groups until :meth:`forget` returns them.
         """
         sliced = self.sliced
-        if not sliced and not may_share:
+        if not sliced and not may_share and len(sources) <= MEMBERS_MAX:
             flat += chain.from_iterable(sources)
             return
         runs = (
@@ -69,7 +74,11 @@ class JobGroups:
         for number, run in runs:
             same = tuple(run)
             if number >= 0:
-                flat += (self._task_of((True, tuple([(task, 0) for task, _ in same])), is_kept), number)
+                for members in _cut(tuple([(task, 0) for task, _ in same])):
+                    flat += (self._task_of((True, members), is_kept), number)
+            elif may_cut and len(same) > MEMBERS_MAX:
+                for members in _cut(same):
+                    flat += (self._task_of((False, members), is_kept), 0)
             else:
                 flat += self._shared(same, is_kept) if may_share else chain.from_iterable(same)
 
@@ -135,6 +144,10 @@ class JobGroups:
             for member, _ in members:
                 self._by_member.setdefault(member, {})[task] = None
         return task
+
+
+def _cut(run: tuple[Source, ...]) -> list[tuple[Source, ...]]:
+    return [run[start : start + MEMBERS_MAX] for start in range(0, len(run), MEMBERS_MAX)]
 
 
 def slice_outcomes(output: Output, count: int) -> list[Output]:

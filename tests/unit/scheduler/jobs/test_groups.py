@@ -1,8 +1,12 @@
 """Groups on the leader: one edge per reader, one description per node, and lineage through them."""
 
-from swarm.wire.job_part import GROUP_TAG, TaskOptions, TaskSpec, job_part_untrusted
-from swarm.wire.messages import ENCODING_GROUP, KIND_GROUP, KIND_PROGRAM, OBJECT_GIVE
+import pytest
+
+from swarm.scheduler.config import SchedulerConfig
+from swarm.wire.job_part import GROUP_TAG, JobPart, TaskOptions, TaskSpec, job_part_untrusted
+from swarm.wire.messages import ENCODING_GROUP, KIND_GROUP, KIND_PROGRAM, OBJECT_GIVE, RELEASE_OBJECTS
 from swarm.wire.orders import GroupDescription
+from tests.unit.scheduler.leader.test_paging import MeteredEnv
 from tests.unit.scheduler.scheduler_builder import ME, ONE, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
@@ -75,3 +79,38 @@ def test_groups_do_not_nest():
     env = SchedulerEnv()
     env.submit(part(task(), group_of(0), group_of(1), task(2), on_error="continue"))
     assert env.states()[2:] == ["failed", "failed"]
+
+
+class CountingEnv(MeteredEnv):
+    """Notes for each step how many tasks and members it has added, described and released."""
+
+    def __init__(self):
+        self.added, self.described, self.released = [], [], []
+        super().__init__(2, cores=2.0, config=SchedulerConfig(replicas=1, slice_tasks=10))
+
+    def pump(self):
+        super().pump()
+        self.added.append(sum([job.size() for job in self.core.jobs.values()]) - sum(self.added))
+        self.described.append(sum([len(group.members) for group in described(self, None)]))
+        self.released.append(sum([len(body[0]) for body in self.take(RELEASE_OBJECTS)]))
+
+
+@pytest.mark.parametrize("width", [80, 240])
+def test_no_step_handles_more_than_a_slice_of_the_inputs_of_one_task(width):
+    env = CountingEnv()
+    options = TaskOptions(tags=(GROUP_TAG,))
+    cuts = [[number for member in range(at, at + 8) for number in (member, 0)] for at in range(0, width, 8)]
+    tasks = [task() for _ in range(width)]
+    tasks += [TaskSpec(KIND_GROUP, "group", -1, b"", inputs, 1, options, False) for inputs in cuts]
+    tasks.append(task(*range(width, len(tasks)), kept=True))
+    starts = [*range(0, width, 20), *range(width, len(tasks), 2)]
+    for number, (start, end) in enumerate(zip(starts, [*starts[1:], len(tasks)], strict=True)):
+        env.submit(JobPart(start, {}, tasks[start:end]), number=number, total=len(starts))
+    while not env.job().verdict:
+        env.done(*env.take_given(), is_large=True)
+        env.wait(0.002)
+    assert env.job().counts() == [width + 1, width + 1, 0, 0]
+    for counts in (env.added, env.described, env.released):
+        assert sum(counts) >= width
+        assert max(counts) <= 40
+    assert env.most <= 40
