@@ -4,6 +4,9 @@ The disk and the cryptography then do not hold up the event loop. Nobody else ma
 Pieces are small enough to stay in a processor's cache on their way. Threads are few, so one whose other side
 is silent gives itself back, and trio waits in its place.
 
+Waking another thread costs as much as 200 kB do. So a taker's thread can also read what precedes the bytes,
+and a sender's thread can go on with what is asked for next.
+
 A taker is mostly faster than what comes. Woken for every packet, it would spend much of its time on falling
 asleep and waking up; so it lets bytes gather in the socket first.
 
@@ -39,9 +42,16 @@ GATHER_S: Final = 0.1
 THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
 """How long a thread waits for the other side before trio does."""
+NEXT_REQUEST_S: Final = 0.2
+"""How long a thread that has sent everything waits for another request."""
 
 Sink: TypeAlias = Callable[[memoryview], object]
 """Takes the next bytes, in any thread; they are overwritten when it has returned."""
+Further: TypeAlias = Callable[[], Sequence["Span"]]
+"""Is called in the thread whenever everything has left; returns what to send next, if anything."""
+TakeHead: TypeAlias = Callable[[bytes], tuple[bytes, int] | None]
+"""Gets what arrives before a body, in the thread, and b"" at the end of the stream. With the last of that it
+returns the first bytes of the body and how many are to be taken in all."""
 
 _RECORD_SIZE: Final = 16 * 1024
 _Selector: Final = getattr(selectors, "PollSelector", selectors.SelectSelector)
@@ -109,6 +119,7 @@ async def send(
     stall_s: float,
     limit: RateLimit,
     note_silence: Callable[[bool], None] | None = None,
+    further: Further = tuple,
 ) -> None:
     """Send spans.
 
@@ -118,12 +129,13 @@ async def send(
         stall_s: how long none may leave.
         limit: how fast they may leave.
         note_silence: is told when the other side takes nothing for a while, and when it does again.
+        further: gives more spans.
 
     Raises:
         ConnectionLost: the stream broke or stalled.
         OSError: a descriptor cannot be read.
     """
-    sender = _Sender(stream, SpanReader(spans), stall_s, Pace(limit))
+    sender = _Sender(stream, SpanReader(spans), stall_s, Pace(limit), further)
     note_silence = note_silence or (lambda _is_silent: None)
     while not await _run_thread(sender):
         if sender.is_held:
@@ -135,9 +147,15 @@ async def send(
             note_silence(False)
 
 
+def read_next_request(stream: TlsStream) -> bytes:
+    """Return what arrives within a moment, b"" at once while threads are scarce; blocks, for a `Further`."""
+    is_spare = _threads.available_tokens >= THREAD_COUNT_MAX // 2
+    return stream.read() if is_spare and _poll(stream.socket, selectors.EVENT_READ, NEXT_REQUEST_S) else b""
+
+
 async def receive(
     stream: TlsStream,
-    first: bytes,
+    first: bytes | TakeHead,
     size: int,
     write: Sink,
     stall_s: float,
@@ -148,8 +166,8 @@ async def receive(
 
     Args:
         stream: open, and used by nobody else.
-        first: those of the bytes that have been read already, at most `size`.
-        size: how many.
+        first: those of the bytes that have been read already, at most `size`; or who reads their head.
+        size: how many, unless their head says otherwise.
         write: takes them.
         stall_s: how long no byte may come.
         limit: how fast they may come.
@@ -224,20 +242,24 @@ class _Mover:
 
     def _is_silent(self) -> bool:
         """Wait for the other side, and return whether that was in vain."""
-        return not self._poll(min(self.stall_s, PATIENCE_S))
+        return not _poll(self._socket, self._events, min(self.stall_s, PATIENCE_S))
 
-    def _poll(self, timeout_s: float) -> bool:
-        with _Selector() as selector:
-            selector.register(self._socket, self._events)
-            return bool(selector.select(timeout_s))
+
+def _poll(sock: socket.socket, events: int, timeout_s: float) -> bool:
+    with _Selector() as selector:
+        selector.register(sock, events)
+        return bool(selector.select(timeout_s))
 
 
 @final
 class _Sender(_Mover):
     """Sends bytes of a file, or of memory."""
 
-    def __init__(self, stream: TlsStream, reader: SpanReader, stall_s: float, pace: Pace) -> None:
+    def __init__(
+        self, stream: TlsStream, reader: SpanReader, stall_s: float, pace: Pace, further: Further
+    ) -> None:
         super().__init__(stream, selectors.EVENT_WRITE, stall_s, pace)
+        self._further = further
         self._reader = reader
 
     async def wait(self) -> None:
@@ -255,6 +277,8 @@ class _Sender(_Mover):
     def move(self) -> bool:
         """Move on; return whether everything has left. Raises ConnectionLost or OSError."""
         while self._send():
+            if not self._reader.left:
+                self._reader = SpanReader(self._further())
             if not self._reader.left:
                 return True
             room = self.pace.room(PIECE_SIZE)
@@ -283,20 +307,26 @@ class _Taker(_Mover):
     def __init__(
         self,
         stream: TlsStream,
-        first: bytes,
+        first: bytes | TakeHead,
         size: int,
         write: Sink,
         stall_s: float,
         pace: Pace,
     ) -> None:
-        assert len(first) <= size, "what is behind the body belongs to the stream"
         super().__init__(stream, selectors.EVENT_READ, stall_s, pace)
         self._write = write
+        self._take_head = first if callable(first) else None
+        if not callable(first):
+            self._begin(first, size)
+
+    def _begin(self, first: bytes, size: int) -> None:
+        assert len(first) <= size, "what is behind the body belongs to the stream"
+        self._take_head = None
         self._left = size
         self._piece = memoryview(bytearray(max(min(PIECE_SIZE, size), len(first))))
         self._piece[: len(first)] = first
         self._filled = len(first)
-        pace.note(len(first))
+        self.pace.note(len(first))
 
     async def wait(self) -> None:
         """Wait until the other side gives something."""
@@ -312,6 +342,13 @@ class _Taker(_Mover):
 
     def move(self) -> bool:
         """Move on; return whether everything has come. Raises ConnectionLost or OSError."""
+        while self._take_head is not None:
+            data = self._stream.read()
+            if data or self._stream.is_over:
+                if (body := self._take_head(data)) is not None:
+                    self._begin(*body)
+            elif self._is_silent():
+                return False
         while self._left:
             wanted = min(self._left, len(self._piece))
             before = self._filled
@@ -359,6 +396,6 @@ class _Taker(_Mover):
             if size > 0:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size)
                 try:
-                    self._poll(GATHER_S)
+                    _poll(sock, self._events, GATHER_S)
                 finally:
                     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)

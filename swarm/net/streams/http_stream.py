@@ -20,7 +20,7 @@ import trio
 
 from swarm.core.errors import ConnectionLost
 from swarm.net.streams import bulk
-from swarm.net.streams.bulk import PIECE_SIZE, Sink, Span, SpanReader
+from swarm.net.streams.bulk import PIECE_SIZE, Further, Sink, Span, SpanReader
 from swarm.net.streams.compression import (
     CREDIT_BYTES,
     MEASURED_BYTES_MIN,
@@ -42,6 +42,7 @@ HEADER_PLAIN_SIZE: Final = b"x-swarm-plain-size"
 ACCEPTS_DEFLATE: Final = (b"x-swarm-deflate", b"1")
 
 Headers: TypeAlias = Sequence[tuple[bytes, bytes]]
+Head: TypeAlias = h11.Request | h11.Response | h11.InformationalResponse
 
 
 class HttpStream:
@@ -58,16 +59,18 @@ class HttpStream:
             h11.RemoteProtocolError: the peer does not speak HTTP/1.1.
             trio.BrokenResourceError: the connection broke.
         """
-        while True:
-            try:
-                event = self.connection.next_event()
-            except ValueError as error:  # h11 before 0.15 reads a Content-Length of any number of digits
-                raise h11.RemoteProtocolError(str(error)) from None
-            if event is not h11.NEED_DATA:
-                return event
+        while (event := self.parsed_event()) is h11.NEED_DATA:
             if self.connection.they_are_waiting_for_100_continue:
                 await self.send(h11.InformationalResponse(status_code=100, headers=[]))
             self.connection.receive_data(await self.stream.receive_some())
+        return event
+
+    def parsed_event(self) -> h11.Event | type[h11.NEED_DATA] | type[h11.PAUSED]:
+        """Return the next event among the bytes that h11 has; raises h11.RemoteProtocolError."""
+        try:
+            return self.connection.next_event()
+        except ValueError as error:  # h11 before 0.15 reads a Content-Length of any number of digits
+            raise h11.RemoteProtocolError(str(error)) from None
 
     async def send(self, event: h11.Event) -> None:
         """Send an event; bodies go out uncopied."""
@@ -115,12 +118,39 @@ class Exchange:
         """Return whether another request may follow on the connection."""
         return not self._unread and not self._is_last
 
-    async def receive_head(
-        self, wait_s: float = 0.0
-    ) -> h11.Request | h11.Response | h11.InformationalResponse:
+    async def receive_head(self, wait_s: float = 0.0) -> Head:
         """Return the next head, which may take `wait_s` longer than other things."""
         with trio.fail_after(self._stall_s + wait_s):
-            head = await self._http.next_event()
+            return self._note_head(await self._http.next_event())
+
+    async def receive_object(self, write: Sink, size: int) -> None:
+        """Receive the head of an answer and, if that is 200 with `size` bytes, its body; in one thread.
+
+        Raises what `write` does, too.
+        """
+        inflater = _Inflater(write, size)
+        taken = 0
+
+        def take_head(data: bytes) -> tuple[bytes, int] | None:
+            nonlocal taken
+            self._http.connection.receive_data(data)
+            if (event := self._http.parsed_event()) is h11.NEED_DATA:
+                return None
+            self._note_head(event)
+            taken = self._unread if (self.status, self.size) == (200, size) else 0
+            first, self.rest = self.rest[:taken], self.rest[taken:]
+            return first, taken
+
+        def take(piece: memoryview) -> None:
+            (inflater.write if self._is_deflated else write)(piece)
+
+        await bulk.receive(self.stream, take_head, size, take, self._stall_s, self.rates.down)
+        self._unread -= taken
+        self._count("bytes_in", taken)
+        if taken and self._is_deflated:
+            inflater.finish()
+
+    def _note_head(self, head: object) -> Head:
         if not isinstance(head, (h11.Request, h11.Response, h11.InformationalResponse)):
             raise ConnectionLost("the node gave no answer")
         if isinstance(head, h11.Request):
@@ -145,8 +175,12 @@ class Exchange:
     async def send_head(self, head: h11.Request | h11.Response, short_body: bytes = b"") -> None:
         """Send a head, and a body that is no object."""
         self._is_head = self._is_head or (isinstance(head, h11.Request) and head.method == b"HEAD")
-        with trio.fail_after(self._stall_s):
-            await self.stream.send_all(self._http.connection.send(head) + short_body)
+        await trio.lowlevel.checkpoint_if_cancelled()
+        self.stream.write(self._http.connection.send(head) + short_body)
+        if self.stream.unsent_bytes:
+            with trio.fail_after(self._stall_s):
+                await self.stream.drain()
+        self.stream.check_sendable()
 
     async def prepare(
         self, spans: Sequence[Span], compression: Compression | None
@@ -162,14 +196,26 @@ class Exchange:
         return [length_header(spans)], spans
 
     async def send_body(
-        self, spans: Sequence[Span], note_silence: Callable[[bool], None] | None = None
+        self,
+        spans: Sequence[Span],
+        note_silence: Callable[[bool], None] | None = None,
+        further: Further = tuple,
     ) -> None:
-        """Send the bytes of objects; see `swarm.net.streams.bulk.send`."""
-        size, began_s = sum([span.size for span in spans]), time.monotonic()
-        await bulk.send(self.stream, spans, self._stall_s, self.rates.up, note_silence)
-        if self._compression is not None and size >= MEASURED_BYTES_MIN:
-            self._compression.note_rate(size, time.monotonic() - began_s)
-        self._count("bytes_out", size)
+        """Send the bytes of objects, as `swarm.net.streams.bulk.send`; `further` gives a head and a body."""
+        size = sum([span.size for span in spans])
+        began_s = time.monotonic()
+
+        def go_on() -> Sequence[Span]:
+            nonlocal size, began_s
+            if self._compression is not None and size >= MEASURED_BYTES_MIN:
+                self._compression.note_rate(size, time.monotonic() - began_s)
+            self._count("bytes_out", size)
+            answer = further()
+            size = answer[-1].size if answer else 0
+            began_s = time.monotonic()
+            return answer
+
+        await bulk.send(self.stream, spans, self._stall_s, self.rates.up, note_silence, go_on)
 
     async def receive_body(self, write: Sink, size: int) -> None:
         """Hand `write` the next `size` bytes of objects, in a thread; raises what it does, too."""
@@ -178,8 +224,7 @@ class Exchange:
             return
         inflater = _Inflater(write, size)
         await self._receive(inflater.write, self._unread)
-        if inflater.left:
-            raise ConnectionLost("a compressed body is shorter than its head says")
+        inflater.finish()
 
     async def _receive(self, write: Sink, size: int) -> None:
         if size > self._unread:
@@ -209,12 +254,13 @@ class Exchange:
         spans: Sequence[Span],
         note_silence: Callable[[bool], None] | None = None,
         compression: Compression | None = None,
+        further: Further = tuple,
     ) -> None:
-        """Answer the request with the bytes of objects."""
+        """Answer the request with the bytes of objects, and later ones as :meth:`send_body` does."""
         about, spans = await self.prepare(spans, compression if ACCEPTS_DEFLATE[0] in self.headers else None)
         await self.send_head(h11.Response(status_code=status, headers=[*headers, *about]))
         if not self._is_head:
-            await self.send_body(spans, note_silence)
+            await self.send_body(spans, note_silence, further)
 
     async def answer_json(self, status: int, value: object, extra: Headers = ()) -> None:
         """Answer the request with a JSON body."""
@@ -266,16 +312,21 @@ class _Inflater:
     def __init__(self, write: Sink, size: int) -> None:
         self._write: Final = write
         self._unpacker: Final = zlib.decompressobj()
-        self.left = size
+        self._left = size
+
+    def finish(self) -> None:
+        """Take that the body has ended; ConnectionLost if that is too early."""
+        if self._left:
+            raise ConnectionLost("a compressed body is shorter than its head says")
 
     def write(self, piece: memoryview) -> None:
         """Take the next compressed bytes; ConnectionLost if they are damaged, or stand for too many."""
         try:
             plain = self._unpacker.decompress(piece, PIECE_SIZE)
             while plain:
-                if len(plain) > self.left:
+                if len(plain) > self._left:
                     raise ConnectionLost("a compressed body is longer than its head says")
-                self.left -= len(plain)
+                self._left -= len(plain)
                 self._write(memoryview(plain))
                 plain = self._unpacker.decompress(self._unpacker.unconsumed_tail, PIECE_SIZE)
         except zlib.error as error:

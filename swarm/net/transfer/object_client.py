@@ -9,7 +9,7 @@ import socket
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import h11
 import trio
@@ -23,7 +23,7 @@ from swarm.net.dial import race_tls
 from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.net.security.keys import ALPN_HTTP, Credentials
 from swarm.net.security.tls_ring import TlsRing, ring_of
-from swarm.net.streams.bulk import Span
+from swarm.net.streams.bulk import Sink, Span
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, Headers, HttpStream
 from swarm.net.streams.rates import Rates
@@ -64,6 +64,13 @@ _COUNTERS: Final = (
     "resumed",
     "linked",
 )
+
+
+class _Place(NamedTuple):
+    """Who takes the bytes of an object, and how many it has."""
+
+    write: Sink
+    size: int
 
 
 class NotFound(ConnectionLost):
@@ -267,14 +274,14 @@ class ObjectClient:
         for source in sources:
             file = IncomingObject(path, id(path), may_replace=True, like=digest)
             try:
-                async with self.request(source, "GET", f"/objects/{path.name}", [ACCEPTS_DEFLATE]) as http:
+                file.expect(size)
+                target, into = f"/objects/{path.name}", _Place(file.write, size)
+                async with self.request(source, "GET", target, [ACCEPTS_DEFLATE], into=into) as http:
                     if http.status not in (200, 206):
                         told = await http.receive_short(ANSWER_SIZE_MAX)
                         raise ConnectionLost(f"the holder answers: {message_in_untrusted(told)}")
                     if (http.status, http.size) != (200, size):
                         raise RemoteProtocolError(f"the holder gave {http.size} of {size} bytes")
-                    file.expect(size)
-                    await http.receive_body(file.write, size)
                 if file.digest() == digest:
                     file.place()
                     return True
@@ -482,6 +489,7 @@ class ObjectClient:
         headers: Headers,
         body: Sequence[Span] = (),
         wait_s: float = 0.0,
+        into: _Place | None = None,
     ) -> AsyncIterator[Exchange]:
         """Give the exchange of a request once the head of its answer has come; keep the connection after it.
 
@@ -489,6 +497,7 @@ class ObjectClient:
             source, method, target, headers: whom to ask, and what.
             body: is sent when the node says "100 Continue".
             wait_s: how much longer than others the node may think about it.
+            into: has taken the body of the answer by then, if that is 200 with its size.
 
         Raises:
             ConnectFailed, ConnectionLost, RemoteProtocolError: also for what the body of the `with` meets.
@@ -504,7 +513,9 @@ class ObjectClient:
             await http.send_head(
                 h11.Request(method=method, target=target, headers=[(b"host", b"swarm"), *headers])
             )
-            while isinstance(await http.receive_head(wait_s), h11.InformationalResponse):
+            if into is not None:
+                await http.receive_object(into.write, into.size)
+            while into is None and isinstance(await http.receive_head(wait_s), h11.InformationalResponse):
                 if body and http.status == 100:
                     with contextlib.suppress(ConnectionLost):  # there may be a refusal to read
                         await http.send_body(body)

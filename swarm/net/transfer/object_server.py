@@ -4,7 +4,8 @@
 several blocks (`swarm.net.transfer.block_sender`); ``PUT`` of the same with a length and ``X-Swarm-Encoding:
 0|1|2|3``; ``GET /health``; and ``GET`` of what the daemon answers, such as ``/services/<name>``. Answers that
 are no object are JSON, refusals with a "message". Files are read and written in worker threads, a piece at a
-time. Objects of medium size also travel together (`swarm.net.transfer.batches`), and so do slices of
+time; a thread that has sent a whole object answers the next request itself if that is for another.
+Objects of medium size also travel together (`swarm.net.transfer.batches`), and so do slices of
 indexed objects (`swarm.net.transfer.slices`). For workspaces, see `pack_deltas` and `chunk_logs`.
 ``GET /cached/<job>.<digest>`` gives an entry of `swarm.exec.ipc.result_cache`.
 """
@@ -12,8 +13,10 @@ indexed objects (`swarm.net.transfer.slices`). For workspaces, see `pack_deltas`
 from __future__ import annotations
 
 import binascii
+import contextlib
 import os
-from collections.abc import Awaitable, Callable, Mapping
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
@@ -29,9 +32,9 @@ from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import IncomingObject, ObjectConflict, is_disk_full, open_in_store, parse_range
 from swarm.net.security.certificates import ROLE_NODE
 from swarm.net.security.keys import peer_identity
-from swarm.net.streams.bulk import Span
+from swarm.net.streams.bulk import Span, read_next_request
 from swarm.net.streams.compression import Compression
-from swarm.net.streams.http_stream import Exchange, HttpStream
+from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.transfer import batches, chunk_logs, pack_deltas, slices
@@ -65,6 +68,10 @@ PACKED_RATE_MAX: Final = 50_000_000
 """Bytes/s of a connection that is fast enough for blocks as they are; slower ones are worth a sample."""
 
 _PREFIX: Final = "/objects/"
+_WHOLE_OBJECT: Final = re.compile(
+    rb"GET /objects/([\w.]+) HTTP/1\.1\r\nhost: swarm\r\nx-swarm-deflate: 1\r\n\r\n"
+)
+"""The request with which `ObjectClient` copies an object of one block."""
 _COUNTERS: Final = (
     "requests",
     "gets",
@@ -281,7 +288,8 @@ class ObjectServer:
             file = open_in_store(self._store / file_name)
         except OSError:
             raise missing from None
-        with file:
+        with contextlib.ExitStack() as files:
+            files.enter_context(file)
             size = os.fstat(file.fileno()).st_size
             headers = [(b"content-type", b"application/octet-stream"), (b"accept-ranges", b"bytes")]
             if is_head and http.is_near:
@@ -304,11 +312,36 @@ class ObjectServer:
             start, end = found or (0, size)
             if found:
                 headers.append((b"content-range", b"bytes %d-%d/%d" % (start, end - 1, size)))
-            spans, compression = (
-                [Span(file.fileno(), start, end - start)],
-                None if is_head else self.compression,
-            )
-            return await http.answer(206 if found else 200, headers, spans, compression=compression)
+            spans = [Span(file.fileno(), start, end - start)]
+            compression = None if is_head else self.compression
+            further = partial(self._next_answer, http, files) if ACCEPTS_DEFLATE[0] in http.headers else tuple
+            return await http.answer(206 if found else 200, headers, spans, None, compression, further)
+
+    def _next_answer(self, http: Exchange, files: contextlib.ExitStack) -> Sequence[Span]:
+        """Return the head and the body for a request that follows at once; blocks, for the sending thread.
+
+        What is not simply a whole object as it is stays in `Exchange.rest`, for :meth:`serve`.
+        """
+        files.close()  # an open file cannot become a spare
+        if http.rest or not http.is_reusable():
+            return ()
+        http.rest = read_next_request(http.stream)
+        asked = _WHOLE_OBJECT.fullmatch(http.rest)
+        if asked is None or (not http.is_near and self._why_closed()):
+            return ()
+        try:
+            name = original_name(parse_object_path(asked[1].decode()))
+            descriptor = files.enter_context(open_in_store(self._store / object_path(name))).fileno()
+        except (OSError, ValueError):
+            return ()
+        size = os.fstat(descriptor).st_size
+        if not http.is_near and self.compression.may_want(size):
+            return ()
+        http.rest = b""
+        self._counts["requests"] += 1
+        self._counts["gets"] += 1
+        head = b"HTTP/1.1 200 \r\ncontent-length: %d\r\n\r\n" % size
+        return [Span(head, 0, len(head)), Span(descriptor, 0, size)]
 
     async def _give_block(self, http: Exchange, file_name: str) -> None:
         """Give one block of those that are wanted, or say that there is none at present."""

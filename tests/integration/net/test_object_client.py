@@ -14,8 +14,9 @@ from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost
 from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
 from swarm.net.object_files import IncomingObject
+from swarm.net.streams import bulk, http_stream
 from swarm.net.transfer import object_client
-from swarm.net.transfer.object_client import ObjectClient
+from swarm.net.transfer.object_client import FetchFailed, ObjectClient
 from swarm.wire.facts import digest_of
 from tests.integration.net.mesh_sockets import OwnTime, stations
 
@@ -87,3 +88,60 @@ def test_nothing_is_left_of_an_object_whose_last_bytes_find_no_room(tmp_path: Pa
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert list(tmp_path.iterdir()) == []
+
+
+async def _copy_in_a_row(path: Path, threads: list[int]) -> None:
+    async with stations(path, 2) as (a, b), ObjectClient(b.credentials) as client:
+
+        async def fetch(number):
+            name = (NAME[0], number, 0)
+            data = DATA[number:]
+            found = await client.fetch_object(
+                name, digest_of(data), len(data), [(a.node_id, [a.address])], b.store
+            )
+            assert found.read_bytes() == data
+
+        a.store.mkdir()
+        for number in range(8):
+            (a.store / object_path((NAME[0], number, 0))).write_bytes(DATA[number:])
+        for number in range(5):
+            await fetch(number)
+        assert len(threads) == 1
+        await client.get_json(a.node_id, [a.address], "/health", 100)
+        await fetch(5)
+        with pytest.raises(FetchFailed, match="does not hold"):
+            await fetch(9)
+        await fetch(6)
+        a.server.may_serve = lambda *_caller: False
+        a.server.close_unwelcome()
+        with pytest.raises(FetchFailed):
+            await fetch(7)
+        assert a.objects.statistics()["gets"] == 8
+
+
+def test_one_thread_sends_objects_in_a_row_until_another_request_comes_or_the_taker_is_removed(
+    tmp_path, monkeypatch
+):
+    threads = []
+    send = bulk.send
+    monkeypatch.setattr(bulk, "send", lambda *arguments: threads.append(1) or send(*arguments))
+    monkeypatch.setattr(bulk, "NEXT_REQUEST_S", 60.0)
+    trio.run(_copy_in_a_row, tmp_path, threads)
+
+
+async def _close_between_copies(path: Path) -> None:
+    async with stations(path, 2) as (a, b), ObjectClient(b.credentials) as client:
+        a.store.mkdir()
+        (a.store / FILE).write_bytes(DATA)
+        a.objects.compression.is_cpu_taken = lambda: True
+        wanted = (NAME, digest_of(DATA), len(DATA), [(a.node_id, [a.address])])
+        await client.fetch_object(*wanted, path / "first")
+        vars(a.objects)["_why_closed"] = lambda: "it is night"
+        with pytest.raises(FetchFailed, match="it is night"):
+            await client.fetch_object(*wanted, path / "second")
+
+
+def test_a_waiting_thread_sends_nothing_that_the_owner_has_forbidden_meanwhile(tmp_path, monkeypatch):
+    monkeypatch.setattr(http_stream, "is_same_host", lambda _stream: False)
+    monkeypatch.setattr(bulk, "NEXT_REQUEST_S", 60.0)
+    trio.run(_close_between_copies, tmp_path)
