@@ -247,3 +247,23 @@ def test_a_task_with_very_many_inputs_has_them_in_bounded_groups(mesh, edges, mo
     parts = [mesh.submit(pieces, member, 1) for member in range(20)]
     assert mesh.submit(lambda found: found, [*parts, *parts]).result() == 2 * mesh.gather(parts)
     assert max(edges.values()) == 8
+
+
+@pytest.mark.gate
+def test_a_value_that_a_round_passes_to_every_part_is_sent_twice_and_each_call_has_its_own(mesh, monkeypatch):
+    def change(part, shared):
+        shared[0] += part
+        return shared[0], len(shared)
+
+    sizes, append = [], JobBuilder._append
+    parts = [mesh.submit(abs, number) for number in range(8)]
+    monkeypatch.setattr(
+        JobBuilder,
+        "_append",
+        lambda job, task, **more: sizes.append(len(task.payload)) or append(job, task, **more),
+    )
+    shared = bytearray(b"\0" + os.urandom(2999))
+    with mesh.engine.bunch():
+        calls = [mesh.submit(change, part, shared) for part in parts]
+    assert mesh.gather(calls) == [(number, 3000) for number in range(8)]
+    assert len([size for size in sizes if size >= 3000]) == 2

@@ -63,6 +63,7 @@ from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
 from swarm.scheduler.records.tombstone_search import FOUND_MAX, SEARCH, SEARCHED, TombstoneSearch
 from swarm.scheduler.records.tombstones import TABLE_TOMB_DATES, Tombstones
+from swarm.scheduler.records.unwritten_results import WAIT_S
 from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_large_payloads, is_plain
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
 from swarm.wire.batches import cut_rows
@@ -118,6 +119,7 @@ so many of one job, and so many bytes in all."""
 
 TIMER_OFFER: Final = 2
 TIMER_LOG: Final = 3
+TIMER_RESULTS: Final = 4
 NO_REQUEST: Final = 0
 """Number of a RECORD_STORE whose sender does not wait for the answer: it hears of the copy by an offer."""
 
@@ -311,8 +313,7 @@ class JobRecords:
         ):
             return
         self._keep(job, number, parts_total, blob, part, True)
-        self._records[job].note_submission(now)
-        self._giving_up.pledge(job, now)
+        self._note_submission(job, now)
         parts_total = self._records[job].parts_total
         fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
         is_large = has_large_payloads(blob, part)
@@ -327,6 +328,22 @@ class JobRecords:
         if is_large:
             record.passed_by[number] = asked
         self._tell_leader(job, number, asked, now)
+
+    def _note_submission(self, job: JobId, now: float) -> None:
+        record = self._records[job]
+        record.note_submission(now)
+        self._giving_up.pledge(job, now)
+        if not record.ended and record.unwritten.open():
+            self._timers.set(TIMER_RESULTS, job, now + WAIT_S)
+
+    def _write_results(self, job: JobId) -> None:
+        """Write the results that were held back, or their stubs if the job has ended."""
+        self._timers.cancel(TIMER_RESULTS, job)
+        record = self._records.get(job)
+        if record is not None:
+            for key, value in record.unwritten.take_rows(record.ended != 0):
+                if record.is_kept:
+                    self._effects.append(Persist(TABLE_CHUNKS, job + key, value, False))
 
     def _why_refused(self, job: JobId, number: int, blob: bytes) -> str:
         if job in self._tombs:
@@ -491,6 +508,8 @@ class JobRecords:
                     self._offer(due[1])
             elif due[0] == TIMER_LOG:
                 self._save_log(due[1])
+            elif due[0] == TIMER_RESULTS:
+                self._write_results(due[1])
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
@@ -684,8 +703,7 @@ class JobRecords:
         # Without its objects a part is no copy: neither after a restart, nor when they cannot be had.
         self._keep(job, number, parts_total, blob, part, not promise.missing)
         if request:  # somebody is about to be told that this node keeps it
-            self._records[job].note_submission(now)
-            self._giving_up.pledge(job, now)
+            self._note_submission(job, now)
         self._effects.extend(fetches)
         if not promise.missing:
             self._confirm(promise, True, now)
@@ -861,11 +879,12 @@ class JobRecords:
                 self.budget.log_bytes += log.memory_bytes()
 
     def save(self, now: float) -> None:
-        """Save all logs and the age of tombstones now, because the node stops."""
+        """Save all logs, results and the age of tombstones now, because the node stops."""
         if self._tombs:
             self.archived.save(now)
         for job in self._records:
             self._save_log(job)
+            self._write_results(job)
 
     def _save_log(self, job: JobId) -> None:
         record = self._records.get(job)
@@ -960,6 +979,8 @@ class JobRecords:
             self._count_part_bytes(record, size)
             if part is not None:
                 record.calls.sizes.update(lent_sizes(part))
+                if number == 0:
+                    record.unwritten.read_meta(part.meta)
             self._news.append(News(NEWS_PART, job, number, part))
         if durable:
             record.kept[number] = True
@@ -1029,6 +1050,7 @@ class JobRecords:
         elif what == INTENT_END and value and (record.ended == 0 or value < record.ended):
             # Where two sides of a cut disagree, a success counts before a failure and that before a cancel.
             record.ended = value
+            self._write_results(job)
             self._save_log(job)
         elif what == INTENT_SUSPEND and record.suspensions < value <= SUSPENSIONS_MAX:
             record.suspensions = value
@@ -1066,8 +1088,8 @@ class JobRecords:
         before = record.facts.memory_bytes
         key, value = record.facts.add(completion)
         self.budget.fact_bytes += record.facts.memory_bytes - before
-        if record.is_kept:
-            stored = record.calls.stored(completion)
+        stored = record.calls.stored(completion)
+        if record.is_kept and not record.unwritten.holds_back(key, stored):
             value = value if stored is completion else chunk_of([stored])
             row = Persist(TABLE_CHUNKS, job + key, value, False)
             last = self._effects[-1] if self._effects else None

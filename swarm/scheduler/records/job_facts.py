@@ -10,6 +10,7 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.records.borrowed_calls import BorrowedCalls
 from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.records.job_log import JobLog
+from swarm.scheduler.records.unwritten_results import UnwrittenResults
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_body_untrusted, unpack_untrusted
 from swarm.wire.facts import Completion, digest_of
@@ -61,6 +62,7 @@ class JobRecord:
         scope, checkpoint_part: of the newest checkpoint that this node has heard of since it started, and the
             part that holds it; None and -1 for none.
         trimmed: the scope of the newest one for which it has dropped parts and completions.
+        unwritten: the results that are kept off the disk for now.
     """
 
     def __init__(self) -> None:
@@ -86,6 +88,7 @@ class JobRecord:
         self.scope: Scope | None = None
         self.checkpoint_part = -1
         self.trimmed: Scope | None = None
+        self.unwritten: Final = UnwrittenResults()
         self._decoded: JobPart | None = None  # the part in which a payload was looked up last
 
     def memory_bytes(self) -> int:
@@ -137,6 +140,7 @@ class JobRecord:
         effects: list[Effect] = [Erase(TABLE_PARTS, job + number.to_bytes(4, "big")) for number in gone]
         self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
         self.calls.trim(scope)
+        self.unwritten.trim(scope)
         self.part_bytes = sum([len(blob) for blob in self.parts.values()]) + self.calls.memory_bytes()
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
         self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}

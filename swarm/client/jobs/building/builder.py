@@ -49,7 +49,7 @@ from swarm.client.specs.parts import (
     bounded_count,
 )
 from swarm.client.specs.pickling.capture import NO_STATE, Captured
-from swarm.client.specs.pickling.large_calls import dump_arguments
+from swarm.client.specs.pickling.large_calls import Repeats, dump_arguments
 from swarm.client.specs.pickling.reads import READS, with_reads
 from swarm.client.specs.pickling.shared_objects import may_share
 from swarm.client.specs.pickling.snapshots import Batch, Definitions, Snapshots
@@ -199,6 +199,7 @@ class JobBuilder:
         self.durability_of: Callable[[list[Upload]], Durability] = lambda _uploads: Durability.REPLICATED
         self.may_lend: Callable[[], bool] = lambda: False
         self._lending: Final = Lending()
+        self._repeats: Final = Repeats() if meta.get("session") is True else None
         self.groups: Final = JobGroups(self._append)
         self.mesh_level: Callable[[], int] = lambda: 0
         self.memory_free: Callable[[], int] = lambda: 0
@@ -437,7 +438,9 @@ class JobBuilder:
             found, reads = Definitions(self.snapshots, function, outputs, data.data), dict[Read, None]()
             token = READS.set(reads)
             try:
-                inputs, payload, in_args, sharing = dump_arguments(self, args, kwargs, plain, sharing, found)
+                inputs, payload, in_args, sharing = dump_arguments(
+                    self, args, kwargs, plain, sharing, found, self._repeats
+                )
             finally:
                 READS.reset(token)
             options = with_reads(options, reads) if reads else options

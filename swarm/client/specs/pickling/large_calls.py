@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import operator
-from typing import Any, Final
+from typing import Any, Final, final
 
 from swarm.client.specs.parts import Data, Inputs, Sources
 from swarm.client.specs.pickling.shared_objects import sharing_groups
@@ -17,6 +17,25 @@ from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 
 _SEPARATE_MIN: Final = 4096
 """An argument of this many pickled bytes becomes an object of its own."""
+_REPEATED_MIN: Final = 2048
+"""The same for one that the call before had too. A journal then holds it once more, and not for each call."""
+
+
+@final
+class Repeats:
+    """Finds the calls of a loop's round, which pass one value to each of several earlier results."""
+
+    def __init__(self) -> None:
+        self._middle = b""
+
+    def follows(self, payload: bytes) -> bool:
+        """Take the payload of the next call; return whether it has the middle of the last large one."""
+        if len(payload) < _REPEATED_MIN:
+            return False
+        start = len(payload) // 2 - _REPEATED_MIN // 4
+        before = self._middle
+        self._middle = payload[start : start + _REPEATED_MIN // 2]
+        return len(before) > 0 and before in payload
 
 
 def dump_arguments(
@@ -26,6 +45,7 @@ def dump_arguments(
     plain: bytes | None,
     sharing: Sharing | None,
     found: Definitions,
+    repeats: Repeats | None,
 ) -> tuple[Inputs, bytes, str, Sharing | None]:
     """Return a call's inputs, what `dump_call` returns, and its function if that has parts now.
 
@@ -42,12 +62,15 @@ def dump_arguments(
         payload, python = dump_call(args, kwargs, inputs.position_of, sharing and sharing.part_of)
     if len(payload) > INLINE_SIZE_MAX:
         inputs = Inputs(job)
-        payload, python = _dump_large_call(args, kwargs, inputs, sharing)
+        payload, python = _dump_large_call(args, kwargs, inputs, sharing, _SEPARATE_MIN)
+    elif repeats is not None and inputs.sources and sharing is None and repeats.follows(payload):
+        inputs = Inputs(job)
+        payload, python = _dump_large_call(args, kwargs, inputs, None, _REPEATED_MIN)
     return inputs, payload, python, sharing
 
 
 def _dump_large_call(
-    args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs, sharing: Sharing | None
+    args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs, sharing: Sharing | None, size_min: int
 ) -> tuple[bytes, str]:
     """Do what `dump_call` does, with the large arguments among the inputs."""
     python = ""
@@ -59,7 +82,7 @@ def _dump_large_call(
             stored, own, in_args = _stored(group if len(group) > 1 else group[0], sharing)
         except SwarmError:
             continue
-        if len(stored.data) >= _SEPARATE_MIN:
+        if len(stored.data) >= size_min:
             python = stricter_python(python, in_args)
             if own is stored and stored.key in keys:
                 # Equal arguments are one input, but the task may change one and not the other.
