@@ -66,7 +66,7 @@ from swarm.exec.worker.reports import (
     statistics_of,
 )
 from swarm.exec.worker.runs import Runs
-from swarm.exec.worker.slots import Slots
+from swarm.exec.worker.slots import WORK_LANE, Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
 from swarm.wire.facts import Failure, Output, digest_of_inputs
@@ -88,6 +88,8 @@ from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheck
 REPORT_PAUSE_S: Final = 0.003
 """How long a node that has more work gathers reports: a chain then costs a message every few hops."""
 REPORT_PAUSE_MAX_S: Final = 0.25
+QUEUED_PAUSE_S: Final = 0.04
+"""How long it gathers the ends of tasks with large intermediate results, while each slot has a next task."""
 TINY_BYTES: Final = 8 * 1024
 """An intermediate result of this size costs the leader and three journals less than a fetch would cost."""
 RECORDED_BYTES_S: Final = 16 * 1024
@@ -144,6 +146,7 @@ class ExecCore:
         self.claims: Final = Claims(self._slots, self._effects)
         self.stores_results = False  # the leader's records are short of memory
         self.batch_pause_s = 0.0  # between reports while tasks run, as the last ASSIGN has asked
+        self._unhurried_count = 0  # of the completions that are not reported yet; see `QUEUED_PAUSE_S`
         self.copies_nothing = False  # its owner's rules forbid it now
         self.quarantine: tuple[Ballot, str] = (NO_BALLOT, "")  # under which it was ordered, and why, if so
         self.printed: Final = PrintedRows(config.printed_bytes_max)
@@ -318,6 +321,8 @@ class ExecCore:
                 outputs = self._stored(assignment, outputs, INLINE_SIZE_MIN)
             elif assignment.is_intermediate and len(outputs) == assignment.output_count:  # a layer is kept
                 outputs = self._stored(assignment, outputs, TINY_BYTES + int(RECORDED_BYTES_S * duration_s))
+            if assignment.is_intermediate and outputs[0].data is None:
+                self._unhurried_count += 1
             self.lifecycle.end(run, duration_s, outputs, None, now)
         else:
             self.lifecycle.end(
@@ -581,15 +586,19 @@ class ExecCore:
 
     def report_pause_s(self) -> float:
         """Return how long after the last report the next one should wait for more, 0 for not at all."""
+        has_more = (
+            self.printed.has_fresh() or len(self.saved) + len(self._table.copied) + len(self._table.lost) > 0
+        )
         if not self.lifecycle.completions:
-            has_more = (
-                self.printed.has_fresh()
-                or len(self.saved) + len(self._table.copied) + len(self._table.lost) > 0
-            )
             return REPORT_PAUSE_S if has_more and len(self._runs) > 0 else 0.0
         if self._runs.slots_wanted == 0:  # an actor or a script is not about to end
             return 0.0
-        return max(REPORT_PAUSE_S, min(self.batch_pause_s, REPORT_PAUSE_MAX_S))
+        is_urgent = (
+            has_more or len(self.lifecycle.completions) + len(self.lifecycle.returned) > self._unhurried_count
+        )
+        is_queued = self._slots.lanes[WORK_LANE].ready_count >= self._slots.slot_count
+        least_s = QUEUED_PAUSE_S if is_queued and not is_urgent else REPORT_PAUSE_S
+        return max(least_s, min(self.batch_pause_s, REPORT_PAUSE_MAX_S))
 
     def take_reports(self) -> Reports:
         """Return what the leader should know, new since the last call."""
@@ -599,6 +608,7 @@ class ExecCore:
         reports = Reports(told, self.printed.take(), table.lost, table.copied, returned, beside)
         self.lifecycle.completions = []
         self.lifecycle.returned = []
+        self._unhurried_count = 0
         table.lost = []
         table.copied = []
         return reports

@@ -1,8 +1,8 @@
 """The small results of a session's short tasks, which stay off the disk for a while, as large ones do.
 
 A loop makes megabytes of them in a second, and its client reads each at once. Every keeper has them in
-memory. They are written after `WAIT_S` at the latest, or when the node stops. Those that a checkpoint replaces
-before then are never written, and of a session that ends only their stubs are (`swarm.wire.lent_calls`). If
+memory. They are written after `WAIT_S` at the latest, or when the node stops. Those that a checkpoint
+replaces first are never written, and of an ended session only their stubs are (`swarm.wire.lent_calls`). If
 all keepers crash meanwhile, these tasks run again where they are needed.
 """
 

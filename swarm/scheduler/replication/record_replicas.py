@@ -147,12 +147,22 @@ class Custody(Part):
     def spread_own(self, own: list[tuple[JobId, Completion]], now: float) -> None:
         """Let the keepers have what this very node has computed: it would be lost with its leader.
 
-        It leaves before any client is told, unless it took less time than the pause for tiny tasks.
+        It leaves before any client is told, unless it took less time than the pause for tiny tasks. A
+        large intermediate result of a short task is in no hurry: it would be lost with this node anyway.
         """
-        if any([completion.duration_s > OWN_FLUSH_S for _, completion in own]):
+        if all([self._is_passing(job, completion) for job, completion in own]):
+            self.want_spread(now)
+        elif any([completion.duration_s > OWN_FLUSH_S for _, completion in own]):
             self.spread(now)
         else:
             self._timers.set(_TIMER_FACTS, b"", max(now, self._spread_at + OWN_FLUSH_S))
+
+    def _is_passing(self, job_id: JobId, completion: Completion) -> bool:
+        job = self.term.jobs.get(job_id)
+        if job is None or completion.task not in job.tasks or job.tasks.is_kept(completion.task):
+            return False
+        outputs = completion.outputs
+        return outputs is not None and outputs[0].data is None and completion.duration_s < FACTS_FLUSH_S
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""

@@ -62,8 +62,11 @@ class Fetcher:
                 if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
                     passed.append(heapq.heappop(lane.wanted))
                     continue
-                self.begin(node, need.source, need.name, need.step.task, now).needed_at = needed_at
+                flight = self.begin(node, need.source, need.name, need.step.task, now)
+                flight.needed_at = needed_at
                 has_begun = True
+                if flight.is_brief and lane.worker.cpus < lane.worker.slots:
+                    transfers.stirred[node] = True  # a free core should not wait for the report of the copy
             if (
                 not has_begun
                 and need.step.is_open

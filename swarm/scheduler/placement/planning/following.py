@@ -65,13 +65,13 @@ class Follower:
         return True
 
     def _has_inputs(self, step: Step) -> bool:
-        """Return whether no transfer is to be waited for."""
+        """Return whether the node has the inputs, or will in a moment and then start the task by itself."""
         needs = step.needs
         while needs:
             need = needs[-1]
             if need.is_lacking():
                 flight = self._transfers.find(step.lane.worker.node, need.name)
-                if not need.is_ordered or (flight is not None and not flight.is_overdue):
+                if not need.is_ordered or (flight is not None and not (flight.is_overdue or flight.is_brief)):
                     return False
             needs.pop()
         step.task.why = WHY_AWAITS_NODE

@@ -19,6 +19,8 @@ FULL: Final = 0.9
 """Share of a link's rate from which on it has no room."""
 QUEUE_S: Final = 0.1
 """A link also has room while its transfers take less than this, which hides the round trip to the leader."""
+BRIEF_S: Final = 0.02
+"""A task is given out while its inputs are on their way, if none is expected to take longer than this."""
 RECEIVING_MAX: Final = 6
 """Transfers to one node at a time: fewer than a node fetches at once, so that none waits there."""
 PATIENCE: Final = 8.0
@@ -82,6 +84,7 @@ class Flight:
         self.needed_at = math.inf
         self.due_at = now + PATIENCE * size_bytes / rate_bytes_s + PATIENCE_S
         self.is_overdue = False
+        self.is_brief: Final = size_bytes <= BRIEF_S * rate_bytes_s
 
 
 @final

@@ -71,6 +71,23 @@ def test_an_input_is_fetched_ahead_and_measures_the_link():
     assert env.core.dispatcher.experience.links.between_bytes_s(ME, ONE) == pytest.approx(5e7)
 
 
+def test_a_task_goes_to_its_node_while_a_brief_copy_is_under_way_which_still_measures_the_link():
+    env = mesh()
+    links = env.core.dispatcher.experience.links
+    links.set_rate(ME, True, 1e8)
+    links.set_rate(ONE, False, 1e8)
+    before = links.between_bytes_s(ME, ONE)
+    env.submit(part(step("make", 1, 10**6), *[step("use", 100, inputs=[0]) for _ in range(2)]))
+    finish(env, env.take_given(1, ME)[0], 1, 10**6)
+    env.wait(0.002)
+    assert len(env.take(OBJECT_WANTED, ONE)) == 1
+    (given,) = env.take_given(1, ONE)
+    assert [ref.holders for ref in given.order.inputs] == [[ME]]
+    env.wait(1.0)
+    env.receive(ONE, OBJECT_COPIED, [[[JOB, 0, 0, DIGEST]]])
+    assert links.between_bytes_s(ME, ONE) < before
+
+
 def test_a_fetch_that_is_never_answered_holds_up_nothing_for_ever():
     env = mesh()
     fan_out(env, 10**7, 100)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from swarm.core.ids import JOB_ID_SIZE, JobId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.pending_writes import FETCH_BYTES_S
-from swarm.scheduler.replication.record_replicas import COPYINGS_MAX, OWN_FLUSH_S
+from swarm.scheduler.replication.record_replicas import COPYINGS_MAX, FACTS_FLUSH_S, OWN_FLUSH_S
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import TaskSpec, data_payload
@@ -186,6 +186,18 @@ def test_what_the_leaders_own_node_computed_leaves_it_at_once() -> None:
     env.done(others[0])
     env.wait(OWN_FLUSH_S)
     assert tasks_told(env, ONE) == []
+
+
+def test_a_large_intermediate_result_of_the_leaders_own_node_leaves_with_those_of_others() -> None:
+    env = leader(4, ONE, TWO, tasks=8)
+    own = next(one for one in env.take_given(8) if one.node == ME)
+    env.task(own.order.task).is_kept = False
+    env.wait(1.0)
+    env.done(own, is_large=True)
+    env.wait(2 * OWN_FLUSH_S)
+    assert tasks_told(env, ONE) == []
+    env.wait(FACTS_FLUSH_S)
+    assert tasks_told(env, ONE) == [own.order.task]
 
 
 def test_keepers_are_sent_the_leaders_own_result_before_a_client_is() -> None:
