@@ -621,7 +621,7 @@ class Dispatcher:
             return False
         if task.dependents[0] in job.groups:
             group = job.tasks[task.dependents[0]]
-            if len(group.dependents) != 1 or group.spec.payload:
+            if len(group.dependents) != 1 or group.spec.payload or group.index in job.fan_outs.templates:
                 return False
         return self._can_all_copy and self.now >= self._cuts_until
 

@@ -241,7 +241,8 @@ def _start_delay_s(worker: Worker, cpus: float) -> float:
 
 def lacking_data(job: Job, task: Task) -> int:
     """Return an input of a task that the client brought and no node has at present, -1 when there is none."""
-    for index in job.data_members[task.index] if task.index in job.groups else producers_of(task):
+    is_flat_group = task.index in job.groups and task.index not in job.fan_outs.templates
+    for index in job.data_members[task.index] if is_flat_group else producers_of(task):
         source = job.tasks[index]
         if source.spec.kind == KIND_DATA and not is_available(source):
             return index
