@@ -11,6 +11,8 @@ from swarm.state.settings import Filter
 
 ARGUMENTS: Final = "*"
 """Stands for the module of a generator among the arguments of a call."""
+ENVIRON: Final = ("os", "environ")
+"""Followed by a name, it is the `Variable` for one of the environment."""
 CURE_FOR_DRAWS: Final = (
     "seed a generator inside each task, as with random.Random(NUMBER) or default_rng(NUMBER)"
 )
@@ -45,7 +47,10 @@ class Report(NamedTuple):
     Attributes:
         changed: the variables.
         draws: by variable and position in it. A module's own generator has only the name of that module.
+        seeded, drawn_from: the modules whose own generators it has seeded, and has used as they were.
     """
 
     changed: list[Variable]
     draws: dict[tuple[Variable, int], Draw]
+    seeded: list[str]
+    drawn_from: list[str]

@@ -217,6 +217,13 @@ def test_tasks_that_draw_the_same_numbers_fail(run, name, form):
     assert name in ran.stderr.partition("draw the same numbers")[2], ran.stderr
 
 
+@pytest.mark.parametrize("module", ["random", "numpy.random"])
+def test_a_task_that_draws_after_its_ancestors_seed_fails(run, module):
+    ran = run(f"import numpy\nchain(lambda: {module}.seed(5), int, lambda: {module}.random())", "graph")
+    assert ran.returncode == 1
+    assert f"draws from {module}, which 'n0' has seeded" in ran.stderr, ran.stderr
+
+
 CLASS = """
 class Model:
     def __init__(self): self.rows, self.other, self.memo, self.big = None, 1, {}, None
@@ -240,6 +247,7 @@ MISSED = {
     "'self.rows'": CLASS + "chain(model.load, model.count)",
     "'model.rows'": CLASS + "chain(lambda: model.load(), model.count)",
     "'rows'": "def main():\n rows = []\n chain(lambda: rows.append(1), lambda: len(rows))\nmain()",
+    "'os.environ.MODE'": "import os\ndef f(): os.environ['MODE'] = '1'\nchain(f, lambda: os.getenv('MODE'))",
     "'Config.rate'": "class Config: rate = 1\ndef tune(): Config.rate = 2\nchain(tune, lambda: Config.rate)",
 }
 SHARING = "ROWS, TOTALS = [], {}\ndef add(): ROWS.append(1)\ndef total(): return sum(ROWS)"
@@ -288,6 +296,17 @@ def test_changes_that_no_later_task_needs_are_allowed(run, form):
     print(chain(lambda: square(2), lambda: square(3), loaded, lambda: loaded()[0]))
     print(chain(scratch, lambda: scratch(), model.lazy, lambda: model.lazy()))
     print(chain(helper.total, helper.add))
+    import os
+    def threads():
+        os.environ["THREADS"] = "1"
+    def other():
+        os.environ["THREADS"] = "2"
+        return os.environ["THREADS"]
+    def own(seed):
+        random.seed(seed)
+        return random.random()
+    print(chain(threads, lambda: threads() or os.environ["THREADS"], other, lambda: {"THREADS": 1}))
+    print(chain(lambda: own(1), lambda: own(2), lambda: random.Random(3).random()))
     print(chain(model.load, model.rest, Model().count, model.square, lambda: model.square()))
     """)
     assert_as_local(run, source, form, helper=SHARING)

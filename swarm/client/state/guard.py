@@ -10,6 +10,7 @@ import bisect
 import functools
 import itertools
 import logging
+import os
 import pickle
 import sys
 from collections import defaultdict, deque
@@ -23,7 +24,7 @@ from swarm.state import generators
 from swarm.state.global_uses import own_modules
 from swarm.state.global_watch import Variable, fingerprint
 from swarm.state.loggers import handle_record
-from swarm.state.script_state import ARGUMENTS, CURE_FOR_DRAWS, Report
+from swarm.state.script_state import ARGUMENTS, CURE_FOR_DRAWS, ENVIRON, Report
 from swarm.state.slots import HELD, shown, value_of
 
 if TYPE_CHECKING:
@@ -76,6 +77,7 @@ class StateGuard:
         self._callers: dict[int, Caller] = {}  # by the `id` of the function
         self._changes: dict[Variable, tuple[Change, object, object]] = {}  # with changer and `_mark_of`
         self._searched = defaultdict[object, set[Hashable]](set)  # the nodes behind some changers
+        self._seeders: dict[tuple[str, int], int] = {}  # by module and task: an ancestor that has seeded it
 
     def order_by(self, graph: networkx.DiGraph[Any]) -> None:
         """Take the graph of an empty job. Without one, a task comes before all that are submitted later."""
@@ -119,11 +121,21 @@ class StateGuard:
         runs = self._runs if isinstance(self._runs, list) else list(self._runs)
         template = self._template_of(task)
         run = _run_of(template, runs)
+        for module in told.seeded if self._graph is not None else ():
+            for later in self._descendants(task, self._searched[module]):
+                self._seeders[module, later] = task
         reasons = itertools.chain(
+            (self._take_use(task, module) for module in told.drawn_from),
             (self._take_draw(task, run, *place, draw) for place, draw in told.draws.items()),
             (self._take_change(template, run, variable, runs) for variable in sorted(told.changed) if run),
         )
         return next(filter(None, reasons), "")
+
+    def _take_use(self, task: int, module: str) -> str:
+        if (seeder := self._seeders.get((module, task))) is None:
+            return ""
+        who = f"{self._task_name(task)!r} draws from {module}, which {self._task_name(seeder)!r}"
+        return f"{who} has seeded only in its own process; {CURE_FOR_DRAWS}"
 
     def _take_draw(
         self, task: int, run: _Run | None, variable: Variable, position: int, draw: generators.Draw
@@ -200,6 +212,8 @@ def _kind_of(function: object) -> int:
 
 
 def _mark_of(variable: Variable, function: object) -> object:
+    if variable[:-1] == ENVIRON:
+        return os.environ.get(variable[-1])
     value = value_of(variable, function)
     return sys.modules.get(variable[0]), id(value), fingerprint(value, set(own_modules()))
 

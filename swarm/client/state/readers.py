@@ -16,6 +16,7 @@ from swarm.state.global_uses import (
     steps_of,
 )
 from swarm.state.global_watch import ATOMS, Variable
+from swarm.state.script_state import ENVIRON
 from swarm.state.slots import HELD, held_by, value_of
 
 _ADDING: Final = ("append", "add", "extend")
@@ -47,6 +48,7 @@ class Change:
         home, name, attribute = variable
         self._name = attribute or name
         self._changer = changer
+        self._is_of_environment = (home, name) == ENVIRON
         self._value = value_of(variable, changer.function)
         self._owner = value_of((home, name, ""), changer.function) if attribute else None
         if home == HELD and not attribute:
@@ -59,6 +61,8 @@ class Change:
 
         It does not if it only adds to the variable, or if that is a memo table or a model that it loads.
         """
+        if self._is_of_environment:
+            return self._is_looked_up_by(reader)
         uses = {
             (function, alias[2] or alias[1])
             for alias in self._aliases
@@ -79,6 +83,19 @@ class Change:
                 if function in self._changer.functions or name in names_in(function.__code__).stored
             ]
         )
+
+    def _is_looked_up_by(self, reader: Caller) -> bool:
+        """Return whether one reads an entry of `os.environ` that the changer names, without setting it.
+
+        One that only a library has set, as `load_dotenv` does, may be set by that library again.
+        """
+        setters = {function for function in self._changer.functions if _uses(function.__code__, self._name)}
+        codes = [function.__code__ for function in reader.functions if _uses(function.__code__, self._name)]
+        is_set = any([use.after == "STORE_SUBSCR" for code in codes for use in _uses(code, self._name)])
+        names = {name for code in codes for name in code.co_names}
+        if not setters or setters & reader.functions or is_set or names & {"setdefault", "update"}:
+            return False
+        return bool(names & {"environ", "getenv"})
 
 
 class _Use(NamedTuple):

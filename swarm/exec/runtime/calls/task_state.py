@@ -17,6 +17,7 @@ from typing import Any, Final, final
 
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
+from swarm.exec.runtime.calls.process_changes import WATCHED, ProcessChanges
 from swarm.exec.runtime.failures import wrong_result
 from swarm.exec.runtime.teller import Teller
 from swarm.serialization.late_modules import LATE_MODULES
@@ -59,6 +60,7 @@ class TaskState:
         self._loaded: LoadedFunction | None = None  # while its variables are watched
         self._before: dict[Variable, int] = {}
         self._homes: set[str] = set()  # the modules that `_before` covers
+        self._process: ProcessChanges | None = None  # during one of the first calls of a function
         self._due_at = 0.0
         LATE_MODULES.on_import = self._on_import
 
@@ -94,7 +96,8 @@ class TaskState:
         self._written = {}
         self._stale = set(generators.SHARED)
         homes = [home for _, _, (home, _), _ in state.filters]
-        LATE_MODULES.watch({*state.settings, *state.assigned, *state.seeds, *homes} - sys.modules.keys())
+        watched = {*state.settings, *state.assigned, *state.seeds, *homes, *WATCHED}
+        LATE_MODULES.watch(watched - sys.modules.keys())
 
     def _catch_up(self, modules: dict[str, ModuleType]) -> None:
         """Give the libraries that are loaded by now their settings; `modules` have come with the function."""
@@ -126,8 +129,9 @@ class TaskState:
                     generators.restart(generator, start := generators.state_of(generator))
                     self.drawn.append((place, generator, start))
         self._loaded = None
+        loaded.call_count += 1
+        self._process = ProcessChanges() if loaded.call_count <= _FIRST_CALLS else None
         if loaded.has_variables:
-            loaded.call_count += 1
             credit_s = _FIRST_CALLS_S / _WATCH_SHARE if loaded.call_count <= _FIRST_CALLS else 0.0
             if time.monotonic() + credit_s >= self._due_at:
                 self._loaded = loaded
@@ -136,9 +140,12 @@ class TaskState:
 
     def after_call(self, attempt: Attempt) -> None:
         """Report what the call has changed or drawn; raises AttemptFailed if nobody could judge that."""
-        if not (self._loaded or self.drawn or self._state.seeds):
+        if not (self._loaded or self._process or self.drawn or self._state.seeds):
             return
-        report = Report([], {})
+        report = Report([], {}, [], [])
+        if self._process is not None:
+            self._process.add_to(report)
+            self._process = None
         if (loaded := self._loaded) is not None:
             self._loaded = None
             after = self._fingerprints(loaded)
@@ -175,6 +182,8 @@ class TaskState:
             self._stale.discard(module)
         if self._loaded is not None:
             self._take_baseline(self._loaded)
+        if self._process is not None:
+            self._process.take_new_modules()
 
     def _take_baseline(self, loaded: LoadedFunction) -> None:
         """Add the modules that are new. What one makes while it is imported is no change."""
