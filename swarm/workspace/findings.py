@@ -24,6 +24,7 @@ SMALL_BYTES_MAX: Final = 1024 * 1024
 ABSENT, FOLDER = b"", b"folder"
 CHANGING: Final = b"changing"
 """The state of a path that work is about to change. It equals no other."""
+REPOSITORY: Final = ".git"
 FONTS_CURE: Final = "install the same fonts for the user of each node"
 CONFIRMED, DIFFERENT, SAME_SIZE, TOLERATED = range(4)
 """The client's verdicts. After `SAME_SIZE` only a digest can tell. `TOLERATED` is an accepted difference."""
@@ -109,7 +110,8 @@ class Finding(NamedTuple):
         if self.base == "program":
             return CONFIRMED if absent_here([self.name], project) else DIFFERENT
         path = self.path_here(str(project))
-        if not (self.is_hidden or is_users(Path(path), project)) or self.is_on_own_disk(path):
+        is_wanted = self.is_hidden or os.path.basename(path) == REPOSITORY or is_users(Path(path), project)
+        if not is_wanted or self.is_on_own_disk(path):
             return CONFIRMED
         if self.is_state and not os.path.lexists(path):  # a local run would make its own
             return CONFIRMED

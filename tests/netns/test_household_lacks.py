@@ -78,6 +78,22 @@ def test_a_huge_ignored_folder_is_read_at_home(house):
     assert house.sh("python dag.py")[0] == "(20001, 'seven\\n')\n"
 
 
+@pytest.mark.parametrize("start", ["python dag.py reuse", "swarm submit --reuse dag.py"])
+def test_git_reads_the_repository_at_home(house, start):
+    house.clear_work()
+    line = "git log -1 --format=%s; git status --short -uno"
+    house.write("dag.py", GRAPH.format(f"import subprocess; return subprocess.getoutput({line!r})"))
+    commit = "git -c user.name=a -c user.email=a@b commit -q --allow-empty -m"
+    house.sh(f"git init -q; git add .; {commit} first")
+    assert house.sh(start)[0] == "first\n"
+    house.sh(f"{commit} second")
+    assert house.sh(start)[0] == "second\n"
+    assert (
+        house.sh("swarm map --range 1-4 -- sh -c 'sleep 0.5; git log -1 --format=%s' {}")[0] == "second\n" * 4
+    )
+    assert "--with .git" in house.sh("swarm submit --tag node=n0 --command -- git log", code=1)[1]
+
+
 def test_the_calls_of_a_long_map_move_home(house):
     house.clear_work()
     house.write(".env", "7")

@@ -20,6 +20,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.call_observer import CallObserver, shared_byte
 from swarm.exec.runtime.watcher.confined_calls import ConfinedCalls
 from swarm.exec.runtime.watcher.followed_files import FollowedFiles
+from swarm.exec.runtime.watcher.repository import answer_git
 from swarm.exec.runtime.watcher.task_changes import TaskChanges
 from swarm.exec.runtime.watcher.task_view import TaskView
 from swarm.exec.runtime.watcher.transfers import ClientAccess, Transfers
@@ -30,7 +31,7 @@ from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.wire.codec import pack
 from swarm.workspace.errors import ClientGone, FileUnavailable
-from swarm.workspace.findings import DIFFERENT
+from swarm.workspace.findings import DIFFERENT, REPOSITORY
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS
 from swarm.workspace.inotify import FolderEvents
@@ -276,9 +277,18 @@ class Watcher(TraceServer):
 
     def _answer(self, request: Request | None) -> int | None:
         result = None if self._is_followed(request) else self.view.answer(request)
+        if result is None and request is not None and REPOSITORY in request.given:
+            result = self._answer_git(request)
         if self._variables is not None and request is not None:
             self._variables.check(request, self._tracer.recorder.is_of_executor(request.pid))
         return result
+
+    def _answer_git(self, request: Request) -> int | None:
+        if self._outside is None or self.confined.is_pool or self._tracer.recorder.is_probing(request.pid):
+            return None
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the caller has died
+            return answer_git(request, self.files, self._outside.differs)
+        return None
 
     def _judge(self, request: Request | None) -> int | None:
         if self.confined.confinement is not None:

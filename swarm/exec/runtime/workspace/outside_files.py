@@ -82,6 +82,10 @@ class OutsideFiles:
         verdicts = self._ask([Finding("program", name, ABSENT) for name in names])
         return [finding.name for finding, verdict in verdicts.items() if verdict != DIFFERENT]
 
+    def differs(self, finding: Finding) -> bool:
+        """Return whether the client is known to have something else."""
+        return self._ask([finding]).get(finding) == DIFFERENT
+
     def error_for(self, finding: Finding) -> FileUnavailable:
         """Return why a task fails that needs the client's disk for a finding."""
         deed = "changes" if finding.is_change else "needs your version of"
