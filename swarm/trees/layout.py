@@ -41,6 +41,11 @@ class Layout(NamedTuple):
     home_link: str = ""
     home_identity: str = ""
 
+    @property
+    def has_added(self) -> bool:
+        """Whether it has more than one folder, or than one project in whose subfolder tasks start."""
+        return bool(self.home) or not all([is_within(name, self.places[0]) for name in self.places])
+
     def tree_name(self, name: str) -> str:
         """Return a node's name for one of the client."""
         return posixpath.normpath(f"{self.project}/{name}") if self.top else name

@@ -97,7 +97,11 @@ class ContentCache:
 
         layout = self._manifest.header.layout
         place = min([one for one in layout.places if is_within(name, one)], key=len, default="")
-        floor = layout.project if is_within(name, layout.project) or not place else place.rpartition("/")[0]
+        floor = place.rpartition("/")[0] if place else layout.project
+        if is_within(
+            layout.project, place
+        ):  # it is the project, or lies around the folder in which work starts
+            floor = layout.project if is_within(name, layout.project) else place
         top = layout.shown(entry_to_send(self._manifest.entries, name, floor))
         return top, self._manifest.header.cure.replace("{}", shlex.quote(top)).replace("{!r}", repr(top))
 

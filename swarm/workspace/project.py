@@ -218,7 +218,7 @@ class Workspace:
             self.selection.named.add(composed(name))
         if not inner or self.root not in path.parents:
             self._folders.add(path, is_argument)
-            self.needs_tracing = True
+            self.needs_tracing |= self._folders.project not in (path, *path.parents)
         outer = [one for one in self._folders.places if one in place.parents]
         if real.is_file():
             self._added[self._folders.name_of(place if outer else real)] = real

@@ -82,3 +82,33 @@ def test_one_line_lets_a_board_do_all_the_work(lived_in, name, way):
     with lived_in.boards_work():
         assert lived_in.sh(f"{start}{way} {LAYOUTS[name].words}")[0] == EXPECTED[name]
     assert_nothing_private_on_boards(lived_in)
+
+
+def test_a_board_draws_figures_for_work_in_a_subfolder_and_they_are_reused(lived_in):
+    start = set_up(lived_in, "cookiecutter-notebooks")
+    source = """
+        import pathlib, uuid, matplotlib.pyplot as plt, networkx, swarm
+        from rides.plots import plot
+        def rows():
+            return len(pathlib.Path("../pyproject.toml").resolve().read_text()), uuid.uuid4().hex
+        graph = networkx.DiGraph()
+        graph.add_node("rows", task=rows)
+        graph.add_node("plot", task=swarm.task(plot, [1, 2]))
+        with swarm.connect() as mesh:
+            run = mesh.run_graph(graph, tags=["node=n0"], reuse=True)
+            print(run.result("plot"), run.result("rows"))
+            print(mesh.submit(open, "../data/raw/rides.csv", tags=["node=n0"]).exception())
+    """
+    lived_in.write("notebooks/draw.py", source)
+    output, errors = lived_in.sh(f"{start}python draw.py")
+    assert output.startswith("(3, (150, 200)) (")
+    assert f"workspace=['{lived_in.work}/data']" in output
+    assert "warning" not in errors
+    again, errors = lived_in.sh(f"{start}python draw.py")
+    assert again == output, errors
+    with_data = source.replace("connect()", f"connect(workspace=['{lived_in.work}/data'])")
+    lived_in.write(
+        "notebooks/draw.py",
+        with_data.replace("submit(open, ", "submit(numpy.loadtxt, ").replace("uuid, ", "uuid, numpy, "),
+    )
+    assert lived_in.sh(f"{start}python draw.py")[0].endswith("\nNone\n")

@@ -331,3 +331,20 @@ def test_a_script_stays_on_a_board_that_lacks_the_programs_of_a_mac(house):
     output, errors = house.sh("swarm submit --tag os=linux waits.py")
     assert output == "linux None\n"
     assert "caffeinate" not in errors
+
+
+@pytest.mark.parametrize("way", ["python", "swarm submit"])
+def test_work_in_a_subfolder_has_the_project(house, way):
+    source = """
+        import pathlib, networkx, swarm
+        def double():
+            pathlib.Path("../data/twice").write_text(2 * pathlib.Path("../data/once").read_text())
+        graph = networkx.DiGraph()
+        graph.add_node("double", task=double)
+        with swarm.connect() as mesh:
+            mesh.run_graph(graph, tags=["os=darwin"]).results()
+    """
+    house.write("notebooks/double.py", source)
+    house.write("pyproject.toml", "")
+    house.write("data/once", "a")
+    assert house.sh(f"cd notebooks; {way} double.py; cat ../data/twice")[0] == "aa"

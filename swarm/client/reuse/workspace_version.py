@@ -116,6 +116,8 @@ class WorkspaceVersion:
 
     def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
         place, before = self._layout.tree_name(name), record.versions[name]
+        if name.rpartition("/")[2] == "..":  # resolving a path tests the folders above the project
+            return True
         entry = Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)
         if before and (entry is None or stat.S_ISLNK(entry.mode)):
             (target,) = behind_links(self._root, [name])

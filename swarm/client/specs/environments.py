@@ -73,7 +73,7 @@ from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules
 from swarm.trees.layout import Layout
 from swarm.trees.secrets import package_files
 from swarm.trees.selection import Selection, mentions_of
-from swarm.trees.walk import listed
+from swarm.trees.walk import absolute, listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
@@ -308,6 +308,9 @@ def with_live_workspace(
         if path.is_relative_to(workspace.root):
             workspace.add(path)
         else:  # the program runs in a subfolder
+            workspace.include(path)
+    for path in [absolute(os.path.expanduser(given)) for given in paths]:  # noqa: PTH111 - likewise
+        if path.is_relative_to(workspace.project) and not path.is_relative_to(workspace.root):
             workspace.include(path)
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
     own = [file for file in files if "-packages" not in file and not file.startswith(_STANDARD_LIBRARY)]

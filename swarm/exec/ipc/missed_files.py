@@ -242,7 +242,13 @@ def _folders_for(paths: set[Path], project: Path) -> list[str]:
 
 def _is_setting(path: Path, folders: list[Path]) -> bool:
     """Return whether a path is hidden in the home folder, which work with added folders takes for its own."""
-    home, has_added = _home(), any([not one.is_relative_to(folders[0]) for one in folders])
+    from swarm.workspace.folders.added import project_of  # nodes do not need it
+
+    home = _home()
+    project = project_of(folders[0])
+    has_added = not all(
+        [one.is_relative_to(project if project in folders else folders[0]) for one in folders]
+    )
     is_hidden = home in path.parents and path.parts[len(home.parts)].startswith(".")
     return has_added and is_hidden and not any([path.is_relative_to(one) for one in folders if one != home])
 

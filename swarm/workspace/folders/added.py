@@ -78,7 +78,7 @@ class AddedFolders:
 
     def add_project_around(self) -> None:
         """Add the nearest folder above with a ``pyproject.toml``, unless `root` is no part of its sources."""
-        folder = _project_of(self._root)
+        folder = project_of(self._root)
         if folder is None or folder == self._root:
             return
         rules = IgnoreRules.of_project(folder)
@@ -184,8 +184,14 @@ class AddedFolders:
         is_project = shell and not self._is_partial and Path(shell).resolve() == self._root
         return [*typed, absolute(shell or "")] if typed and is_project else typed
 
+    def _is_one_project(self) -> bool:
+        paths = [*self.places, *self._spellings()]
+        return self.project is not None and all([path.is_relative_to(self.project) for path in paths])
+
     def _homes(self) -> list[Path]:
         """Return the spellings of the home folder, the real one last; none if the tree is not to hold it."""
+        if self._is_one_project():
+            return []
         home = Path(os.path.expanduser("~"))
         # Nodes replace the top of a Windows tree in texts, where a bare "C:" would match too much.
         is_apart = home.drive and not any([one.is_relative_to(home) for one in (self._root, *self.places)])
@@ -201,6 +207,8 @@ class AddedFolders:
     def _neighbours(self) -> list[Path]:
         """Return the folders beside the added ones and in the home, where programs put their results."""
         found: list[Path] = []
+        if self._is_one_project():
+            return found
         parents = {one.parent.resolve() for one in (*self.places, *self._spellings()) if one.is_dir()}
         if self.places:
             found += self._homes()[-1:]
@@ -273,7 +281,7 @@ class _Part(Mapping[str, Entry]):
         )
 
 
-def _project_of(start: Path) -> Path | None:
+def project_of(start: Path) -> Path | None:
     """Return the nearest folder with a ``pyproject.toml`` within the same repository, below the home."""
     for folder in (start, *start.parents[:-1]):
         if is_home(folder):

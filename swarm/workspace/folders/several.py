@@ -87,7 +87,7 @@ class SeveralFolders:
         """Keep a call from changing the files of the node's owner; raises FileUnavailable and OSError."""
         if (result := self._node.divert(request, path.rstrip("/"), other)) is not None:
             return result
-        if not self._is_at_home and not path.startswith("/dev/"):
+        if self._layout.has_added and not self._is_at_home and not path.startswith("/dev/"):
             self._check_change(request.new_link() or request)
         return None
 

@@ -47,7 +47,9 @@ class FollowedFiles:
         self._links = scratch / FOLLOWED
         self._home = os.path.expanduser("~").rstrip("/")  # noqa: PTH111 - it never raises
         self._homes = (f"{self._home}/", f"{header.home.rstrip('/')}/")
-        self._may_make_folders = not header.layout.top  # with added folders, the node's home stays as it is
+        self._may_make_folders = (
+            not header.layout.has_added
+        )  # with added folders, the node's home stays as it is
         self._places = (*PLACES, *header.library_places)
         tops = {
             ".cache",
