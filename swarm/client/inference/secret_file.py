@@ -20,19 +20,24 @@ class SecretFile:
     """Only this user can read it, and it goes with this object; raises OSError.
 
     Attributes:
-        version: is equal for equal values on this computer, and tells others nothing about them.
+        version: the :func:`version_of` its values.
     """
 
     def __init__(self, values: dict[str, str]) -> None:
-        data = json.dumps(values, sort_keys=True).encode()
         in_memory = os.environ.get("XDG_RUNTIME_DIR", "")
         folder = in_memory if os.access(in_memory, os.W_OK) else None
         descriptor, path = tempfile.mkstemp(prefix=".swarm-", dir=folder)
         weakref.finalize(self, _remove, path, os.getpid())
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(data)
+        with os.fdopen(descriptor, "w", encoding="ascii") as file:
+            json.dump(values, file)
         self.path: Final = path
-        self.version: Final = hashlib.blake2b(data, digest_size=8, key=_own_key()).hexdigest()
+        self.version: Final = version_of(values)
+
+
+def version_of(values: dict[str, str]) -> str:
+    """Return a text that is equal for equal values on this computer, and tells others nothing about them."""
+    data = json.dumps(values, sort_keys=True).encode()
+    return hashlib.blake2b(data, digest_size=8, key=_own_key()).hexdigest() if values else ""
 
 
 def _remove(path: str, owner: int) -> None:

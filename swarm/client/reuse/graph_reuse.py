@@ -231,7 +231,9 @@ class GraphReuse:
         while not (self._is_dry or stored.adopt({expected.tasks[at]: one for at, one in needed.items()})):
             needed = plan.settle(stored.has)
         if self._updated is not None:
-            self._updated.refuse_second_change({specs[task].name for task in plan.open})
+            self._updated.refuse_second_change(
+                {specs[task].name: plan.reasons.get(task) for task in plan.open}
+            )
         for task, report in plan.reports():
             if why := job.builder.guard.take(expected.tasks[task], report):
                 raise GraphError(why)

@@ -5,12 +5,14 @@ from __future__ import annotations
 import functools
 import glob
 import json
+import os
 import shutil
 import stat
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
+from swarm.client.inference.secret_file import version_of
 from swarm.client.reuse.node_check import changed_files
 from swarm.client.reuse.workspace_version import Unlisted, WorkspaceVersion
 from swarm.core.ids import DIGEST_SIZE
@@ -227,7 +229,7 @@ def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, 
         record.obstacle: bool(record.obstacle),
         f"the variable {''.join(variables[:1])} has changed": bool(variables),
         "the command's script, or a file that it names, has changed": before.working_dir != now.working_dir,
-        "a variable that is not sent has changed": shells[0].secret_version != shells[1].secret_version,
+        "a variable that is not sent has changed": _has_other_secrets(*shells),
         "the locale has changed": shells[0].locale != shells[1].locale,
         "PATH leads to other programs": programs[0] != programs[1],
         "packages have changed": has_other_packages and record.uses_packages,
@@ -238,6 +240,15 @@ def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, 
         ),
     }
     return next(filter(changes.get, changes), "")
+
+
+def _has_other_secrets(before: Submitter, now: Submitter) -> bool:
+    """Two submissions may name different ones, as when only one is detached and so sends all modules."""
+    if before.secret_version == now.secret_version:
+        return False
+    values = {name: os.environ[name] for name in before.secret_names if name in os.environ}
+    # A run that had needed one of the `variable_names` would have been stopped.
+    return version_of(values) != before.secret_version or not {*now.secret_names} <= {*before.variable_names}
 
 
 def _imports_other_packages(record: TaskRecord) -> bool:

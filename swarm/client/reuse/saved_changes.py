@@ -66,13 +66,13 @@ class SavedChanges:
                     if is_input and (not seen.digest or digest_at(root / name) != seen.digest):
                         self.consumed[name].add(step.name)
 
-    def refuse_second_change(self, running: set[str]) -> None:
-        """Raise SwarmError if one of the tasks that may run, given by their names, has lost its input."""
+    def refuse_second_change(self, running: dict[str, str | None]) -> None:
+        """Raise SwarmError if a task that may run has lost its input, given the reasons by their names."""
         for file, readers in self.consumed.items():
-            for name in sorted(readers & running):
+            for name in sorted(readers & running.keys()):
                 raise SwarmError(
-                    f"step {name!r} must run again, but its input {file!r} is already changed or deleted; "
-                    "restore that file and retry"
+                    f"step {name!r} must run again ({running[name] or 'a step before it does'}), but its "
+                    f"input {file!r} is already changed or deleted; restore that file and retry"
                 )
 
     def remove_appends(self) -> None:
