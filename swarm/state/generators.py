@@ -11,8 +11,11 @@ from typing import Any, Final, NamedTuple, final
 from swarm.state.global_uses import objects_within
 
 NUMPY: Final = "numpy.random"
-SHARED: Final = ("random", NUMPY)
+TORCH: Final = "torch"
+SHARED: Final = ("random", NUMPY, TORCH)
 """The modules whose functions draw from one generator."""
+_RESTARTED: Final = b"anew"
+"""Replaces the upper half of the seed with which PyTorch's state begins. No number depends on that half."""
 
 
 class Draw(NamedTuple):
@@ -31,12 +34,14 @@ class Draw(NamedTuple):
 
 def shared_generator(module: str) -> Any:
     """Return the generator behind the functions of one of `SHARED`, None if that is not loaded."""
+    if module == TORCH:
+        return getattr(sys.modules.get(module), "default_generator", None)
     return getattr(getattr(sys.modules.get(module), "shuffle", None), "__self__", None)
 
 
 def is_shared_generator(item: object) -> bool:
     """Return whether something is the generator behind the functions of `random` or `numpy.random`."""
-    return any([shared_generator(module) is item for module in SHARED])
+    return any([shared_generator(module) is item for module in ("random", NUMPY)])
 
 
 def may_have_generator(pickled: bytes) -> bool:
@@ -60,9 +65,15 @@ def state_of(generator: Any) -> Any:
     """Return the state of a generator as plain data."""
     if isinstance(generator, random.Random):
         return generator.getstate()
+    if hasattr(generator, "manual_seed"):
+        return _with_upper_half(bytes(generator.get_state().tolist()), bytes(4))
     if hasattr(generator, "bit_generator"):
         return _plain(generator.bit_generator.state)
     return _plain(generator.get_state(legacy=False))
+
+
+def _with_upper_half(state: bytes, half: bytes) -> bytes:
+    return state[:4] + half + state[8:]
 
 
 def _plain(state: Any) -> Any:
@@ -75,6 +86,8 @@ def set_state(generator: Any, state: Any) -> None:
     """Give a generator what :func:`state_of` has returned."""
     if isinstance(generator, random.Random):
         generator.setstate(state)
+    elif hasattr(generator, "manual_seed"):
+        generator.set_state(generator.get_state().new_tensor(list(state)))
     elif hasattr(generator, "bit_generator"):
         generator.bit_generator.state = state
     else:
@@ -90,6 +103,8 @@ def is_seeded(generator: Any) -> bool:
     """Return whether `seed` was called, for NumPy's `RandomState` and for a generator that is watched."""
     if isinstance(generator, random.Random):
         return "is_seeded" in vars(generator)
+    if hasattr(generator, "manual_seed"):
+        return bool(generator.initial_seed() >> 32 != int.from_bytes(_RESTARTED, "little"))
     return hasattr(generator, "seed") and generator._bit_generator._seed_seq is None
 
 
@@ -137,6 +152,9 @@ def restart(generator: Any, state: Any) -> None:
         if state is None:
             generator.seed()
         vars(generator).pop("is_seeded", None)
+    elif hasattr(generator, "manual_seed"):
+        generator.seed()
+        state = _with_upper_half(state or state_of(generator), _RESTARTED)
     elif state is None or is_seeded(generator):
         generator._bit_generator.__init__()
     if state is not None:
@@ -147,6 +165,8 @@ def draw_since(generator: Any, start: Any) -> Draw | None:
     """Return what was drawn since :func:`restart` gave a state; None for nothing, or after a new seed."""
     if is_seeded(generator) or (end := state_of(generator)) == start:
         return None
+    if isinstance(start, bytes):
+        return Draw(start[:8], digest_of_state(start), end)
     inner = start["state"] if isinstance(start, dict) else {"key": start[1][:-1]}
     stream = inner.get("inc") or inner.get("key") or inner
     return Draw(digest_of_state(stream), digest_of_state(start), end)

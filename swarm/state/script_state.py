@@ -14,7 +14,8 @@ ARGUMENTS: Final = "*"
 ENVIRON: Final = ("os", "environ")
 """Followed by a name, it is the `Variable` for one of the environment."""
 CURE_FOR_DRAWS: Final = (
-    "seed a generator inside each task, as with random.Random(NUMBER) or default_rng(NUMBER)"
+    "seed a generator inside each task, as with random.Random(NUMBER), default_rng(NUMBER) "
+    "or torch.manual_seed(NUMBER)"
 )
 
 

@@ -1,5 +1,6 @@
 """A function starts from the script's state, and a job fails if its tasks would have shared some of it."""
 
+import importlib.util
 import os
 import subprocess
 import sys
@@ -189,6 +190,24 @@ def test_a_seed_of_one_task_or_one_that_was_skipped_repeats_no_numbers(run):
     """
     ran = run(source, "futures")
     assert ran.stdout == "8\n", ran.stderr
+
+
+def test_the_seed_of_pytorch_arrives_and_is_not_shared(run):
+    if not importlib.util.find_spec("torch"):
+        pytest.skip("PyTorch is not installed")
+    source = """
+    import torch
+    def draw(): return torch.rand(2).tolist()
+    def seeded(): return torch.manual_seed(1) and draw()
+    print(len({str(numbers) for numbers in apart(draw, draw, draw)}))
+    torch.manual_seed(1)
+    print(chain(draw), draw(), chain(draw), apart(seeded, seeded), flush=True)
+    torch.manual_seed(1)
+    apart(draw, draw)
+    """
+    ran = run(source, "graph")
+    assert (ran.returncode, ran.stdout) == (1, run(source, "local").stdout), ran.stderr
+    assert "the same numbers from torch" in ran.stderr
 
 
 SAME_NUMBERS = {

@@ -29,7 +29,7 @@ from swarm.state.statements import Program
 
 _ASSIGNED: Final = ""
 """Stands among packages for those whose attributes the program assigns."""
-_ALL: Final = frozenset([*LIBRARIES, "random", "warnings", _ASSIGNED])
+_ALL: Final = frozenset([*LIBRARIES, "random", "warnings", generators.TORCH, _ASSIGNED])
 _FRESH_S: Final = 0.005
 """For so long, only the libraries that the program itself imports are read again: tiny tasks would pay."""
 _SENT_ATTRIBUTES: Final = ("level", "baseFilename")
@@ -134,7 +134,7 @@ def _is_equal(before: _Values, now: _Values) -> bool:
 def _values(packages: frozenset[str]) -> _Values:
     """Read the state of some of `_ALL`."""
     modules = sys.modules
-    values = _Values([], [], {}, {}, {})
+    values = _Values([], [], {}, {}, _seeds(packages))
     for name in packages:
         if name in modules and name in LIBRARIES:
             try:
@@ -154,13 +154,21 @@ def _values(packages: frozenset[str]) -> _Values:
         for module, path in _source().targets:
             with contextlib.suppress(Exception):  # a property may do anything
                 values.assigned[module, path] = operator.attrgetter(path)(modules[module])
+    return values
+
+
+def _seeds(packages: frozenset[str]) -> dict[str, Any]:
+    seeds = {}
     if "random" in packages and _is_seeded():
-        values.seeds["random"] = random.getstate()
+        seeds["random"] = random.getstate()
     if "numpy" in packages and generators.is_seeded(
         generator := generators.shared_generator(generators.NUMPY)
     ):
-        values.seeds[generators.NUMPY] = generators.state_of(generator)
-    return values
+        seeds[generators.NUMPY] = generators.state_of(generator)
+    of_torch = generators.TORCH in packages and generators.shared_generator(generators.TORCH)
+    if of_torch and of_torch.initial_seed() < 2**32:  # a seed from the system has 64 bits
+        seeds[generators.TORCH] = generators.state_of(of_torch)
+    return seeds
 
 
 def _source() -> _Source:

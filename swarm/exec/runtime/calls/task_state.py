@@ -178,8 +178,9 @@ class TaskState:
     def _on_import(self) -> None:
         self._catch_up({})
         for module in self._stale & self._state.seeds.keys() & sys.modules.keys():
-            generators.restart(generators.shared_generator(module), self._state.seeds[module])
-            self._stale.discard(module)
+            if generator := generators.shared_generator(module):  # else its import has only begun
+                generators.restart(generator, self._state.seeds[module])
+                self._stale.discard(module)
         if self._loaded is not None:
             self._take_baseline(self._loaded)
         if self._process is not None:
