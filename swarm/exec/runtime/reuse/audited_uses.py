@@ -23,7 +23,7 @@ from swarm.workspace.observer import Begun, TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, Request
 from swarm.workspace.paths import UNOBSERVED
 from swarm.workspace.steps.listings import Listings
-from swarm.workspace.tracing.libraries import has_hidden_code, is_open_library
+from swarm.workspace.tracing.libraries import has_hidden_code, may_start
 from swarm.workspace.tracing.trace import Trace
 
 _HIDING: Final = (*STARTS, "ctypes.dlopen")
@@ -71,7 +71,11 @@ class AuditedUses:
         if self._call is None:
             return
         if event in _HIDING:
-            if not is_open_library(next(name for name in _callers() if not _is_standard(name))):
+            callers = _callers()
+            is_importing = any(
+                [name.endswith(("importlib._bootstrap", "_frozen_importlib")) for name in callers]
+            )
+            if not may_start(next(name for name in callers if not _is_standard(name)), is_importing):
                 self._is_complete = False
                 self._call.note(None)
         elif request := request_for(event, args):
