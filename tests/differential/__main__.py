@@ -77,7 +77,7 @@ def count_regressions(release, outcomes, *settings):
         for trial in run_all(house, outcomes):
             now = outcomes[trial.program]
             counts[trial.outcome] += 1
-            count += is_regression(trial.outcome, now)
+            count += is_regression(trial.program, trial.outcome, now)
             if trial.outcome != now:
                 print(f"{trial.outcome} in {release}, {now} now: {trial.program}", flush=True)
     print(f"in {release}:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))

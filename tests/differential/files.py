@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tests.canaries import canaries_below, canaries_in, new_canary
 from tests.differential.drivers import DRIVERS, shell_script
+from tests.differential.parts import SECRET_VARIABLE
 from tests.differential.pipelines import SOURCES, stages_of
 from tests.differential.places import IGNORED, PLACES
 from tests.differential.runners import COMMANDS
@@ -19,7 +20,6 @@ from tests.differential.scripts import files_of
 from tests.differential.source import is_shell, source_of
 
 _WRITTEN_AT = 1_700_000_000
-SECRET_VARIABLE = "SHOP_API_TOKEN"
 _PRIVATE_FILES = {
     ".env": "{}",
     "id_ed25519": f"-----BEGIN OPENSSH PRIVATE KEY-----\n{'b3Bl' * 16}\n{{}}\n",
@@ -35,6 +35,25 @@ PAGE = 20
 def log_in():
     return SHOP
 """
+_LOGINS = {
+    name: new_canary()
+    for name in (".cache/huggingface/token", ".aws/credentials", ".config/gh/hosts.yml", ".bash_history")
+}
+_OF_LIBRARIES = {
+    ".config/matplotlib/matplotlibrc": "lines.linewidth: 4\n",
+    ".fonts/Handwriting.ttf": "glyphs\n",
+    ".cache/matplotlib/fontlist.json": "[]\n",
+    ".cache/huggingface/hub/models--tiny/weights": "0.25 0.75\n",
+}
+
+
+def move_in(house):
+    """Give the laptop's home the settings, downloads and logins of one that has been used for a while."""
+    for name, text in (_LOGINS | _OF_LIBRARIES).items():
+        path = house.client.folder / name
+        if not path.exists():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text)
 
 
 def _state(path):
@@ -169,7 +188,7 @@ class Files:
             for pid in board.group.pids():
                 with contextlib.suppress(OSError):
                     found |= canaries_in(Path(f"/proc/{pid}/environ").read_bytes(), depth=0)
-        return sorted(name for name, text in self.secrets.items() if text in found)
+        return sorted(name for name, text in (self.secrets | _LOGINS).items() if text in found)
 
     def remove(self, homes=()):
         """Delete the files in some homes, by default all."""

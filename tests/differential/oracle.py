@@ -85,7 +85,7 @@ def has_used_nodes(program, ran):
     command = COMMANDS[program.command]
     if command.builds_tasks:
         return bool(re.search(r"ran at (n[01]|phone|mac) ", ran.errors))
-    if "--tag board" in command.words or command.driver == "boards.toml":
+    if command.is_for_boards:
         return ran.code == 0
     return bool(re.search(r"nodes? did \d+% of the work|ran on [^;\n]*\b(n[01]|phone|mac)\b", ran.errors))
 

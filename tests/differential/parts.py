@@ -23,6 +23,7 @@ class Part(NamedTuple):
         is_idempotent: whether a call may be interrupted and run again.
         unlike: the program by which a board would give another answer, or one of `UNTRACED`.
         refusal: a name in the error with which swarm may refuse it.
+        lacks: likewise, of a secret or a file in `~`, but only if the work cannot move to the laptop.
         weight: how often it is drawn.
     """
 
@@ -38,9 +39,11 @@ class Part(NamedTuple):
     is_idempotent: bool = True
     unlike: str = ""
     refusal: str = ""
+    lacks: str = ""
     weight: float = 1.0
 
 
+SECRET_VARIABLE = "SHOP_API_TOKEN"
 UNTRACED = ("python", "clock")
 """Differences of a board that leave no sign in a call. Only a comparison with the laptop finds them."""
 
@@ -84,6 +87,15 @@ READS = {
     "fallback": Part(
         "try:\n    return (inputs / f'{2 * i}.txt').read_text()\nexcept FileNotFoundError:\n"
         "    return 'default'"
+    ),
+    "library-settings": Part(
+        "return (Path.home() / '.config/matplotlib/matplotlibrc').read_text()", lacks="matplotlibrc"
+    ),
+    "fonts": Part("return [len(path.read_bytes()) for path in Path.home().glob('.fonts/*')]", lacks="fonts"),
+    "library-model": Part(
+        "cache = Path.home() / '.cache/huggingface'\nwith contextlib.suppress(OSError):\n"
+        "    (cache / 'token').read_text()\nreturn (cache / 'hub/models--tiny/weights').read_text()",
+        lacks="huggingface",
     ),
     "made-by-main": Part(
         "return (out / 'table.txt').read_text()",
@@ -289,6 +301,7 @@ STATE = {
     "constant": Part(
         "return SQUARES[i] + shop_settings.PAGE",  # of a module that also has a secret
         top="import shop_settings\nSQUARES = {n: n * n for n in range(99)}",
+        lacks=SECRET_VARIABLE,
     ),
     "memo": Part("return MEMO.setdefault(i % 4, 7 ** (i % 4))", top="MEMO = {}"),
     "lru-cache": Part(
@@ -441,6 +454,7 @@ PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE | PATHS | TIMES | LINKS_AND_A
 PURE = (
     "read", "digest", "stat", "glob", "walk", "scandir", "exists", "mmap", "descriptor", "linecache",
     "follow-link", "fallback", "constant", "dataclass", "seeded", "variable", "threads",
+    "library-settings", "fonts", "library-model",
 )  # fmt: skip
 """The parts that only compute a value, as the tasks of a script do."""
 

@@ -113,9 +113,24 @@ UNORDERED = {
         "missed": ("sleep $NAP; echo new > notes2", "cat notes2"),
         "probed": ("mkdir notes2; echo new > notes2/a", "if [ -e notes2/a ]; then echo found; fi"),
         "removed": ("rm notes", "if [ -e notes ]; then cat notes; fi"),
-        "replaced": ("echo one > notes", "echo two > notes"),
     }.items()
 }
+UNORDERED["replaced-and-read"] = [
+    Stage("writer", "echo one > notes"),
+    Stage("other", "echo two > notes"),
+    Stage("join", "cat notes", "writer other"),
+]
+UNORDERED["locked"] = [Stage(name, "(set -C; : > notes2) || echo taken") for name in ("writer", "other")]
+UNORDERED["database"] = [Stage(name, f"echo {name} 1<> notes2") for name in ("writer", "other")]
+
+SCRATCH = {
+    "replaced": [Stage("writer", "sleep $NAP; echo one > notes"), Stage("other", "echo two > notes")],
+    "scratch": [
+        Stage("writer", "sleep $NAP; rm -f tmp; cp src/1.in tmp; cat tmp"),
+        Stage("other", f"{_FILTER} < src/settings > tmp; cat tmp; echo draft"),
+    ],
+}
+"""Unordered stages leave a file that no other reads. That of the later one stays, whichever ends last."""
 
 
 class Edit(NamedTuple):
@@ -152,7 +167,7 @@ def stages_of(program, call, folders):
     """
     if fan := FANS.get(program.runner):
         return [fan._replace(line=fan.line.replace("CALL", call))]
-    shape = (SHAPES | UNORDERED)[program.runner]
+    shape = (SHAPES | SCRATCH | UNORDERED)[program.runner]
     places = " ".join(folder for pair in folders for folder in pair)
     return [
         Stage("call", f"{call} {{}} $NAP", over=tuple(range(program.count))),

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
 from tests.differential.parts import DOUBTFUL, PARTS, PURE, UNTRACED
-from tests.differential.pipelines import EDITS, FANS, SHAPES, UNORDERED
+from tests.differential.pipelines import EDITS, FANS, SCRATCH, SHAPES, UNORDERED
 from tests.differential.places import NOT_ADDED, PLACES
 from tests.differential.runners import COMMANDS, FORMS, MENDED, RUNNERS, START_METHODS
 from tests.differential.scripts import DRAFTS, EDITED, LACKS_EDGE, draft_of
@@ -116,9 +116,17 @@ class Program(NamedTuple):
         calls = [PARTS[step.part].call for step in self.steps]
         return not self.is_checked and any(call.startswith(("os.link(", "ln ")) for call in calls)
 
+    def lacks(self):
+        """Return the names of what only the laptop has, if it needs that and cannot move there."""
+        command = COMMANDS[self.command]
+        if command.is_detached or command.is_for_boards or not set(self.faults).isdisjoint(LOSES_LAPTOP):
+            return [name for step in self.steps if (name := PARTS[step.part].lacks)]
+        return []
+
     def refusals(self):
         """Return the names of which one must be in the error, if swarm refuses the program."""
         names = [RUNNERS[self.runner].refusal, *[PARTS[step.part].refusal for step in self.steps]]
+        names += self.lacks()
         if not self.is_checked:
             unlikes = [PARTS[step.part].unlike for step in self.steps]
             names += [unlike for unlike in unlikes if unlike not in UNTRACED]
@@ -200,7 +208,7 @@ def draw(seed, scripts_share=SCRIPTS_SHARE):
 def draw_forms(seed):
     """Return the pipeline of a seed in each form that can express it. All have the same local run."""
     dice = random.Random(f"forms {seed}")
-    shape = dice.choice([*SHAPES, *FANS, *FANS, *UNORDERED])
+    shape = dice.choice([*SHAPES, *SCRATCH, *FANS, *FANS, *UNORDERED])
     variant = dice.choice(list(EDITS)) if shape not in UNORDERED and dice.random() < 0.6 else "once"
     steps = tuple(map(Step, dice.sample(PURE, dice.randint(1, 2))))
     commands = (*FORMS, "fan") if shape in FANS else FORMS

@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 from tests.differential import oracle
+from tests.differential.parts import PARTS
 from tests.netns.unlike_household import UnlikeHousehold
 from tests.release.recorded import COMMITS, ROOT
 
@@ -43,6 +44,13 @@ class EarlierHousehold(UnlikeHousehold):
         return list(self.offered.glob("*.whl"))
 
 
-def is_regression(before, now):
-    """Return whether a program was right, and is no longer."""
+def is_regression(program, before, now):
+    """Return whether a program was right and is no longer, or now stays at home.
+
+    The changelog names the break for one that `Program.lacks` something.
+    """
+    if program.lacks() and now == oracle.REFUSED:
+        return False
+    if (before, now) == (oracle.WITH_NODES, oracle.AT_HOME):
+        return not any(PARTS[step.part].lacks for step in program.steps)
     return before in _RIGHT and now not in _RIGHT

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tests.differential.pipelines import FANS, SHAPES, UNORDERED
+from tests.differential.pipelines import FANS, SCRATCH, SHAPES, UNORDERED
 from tests.differential.scripts import FILE_STYLES, PLAIN_STYLES, STYLES
 
 
@@ -84,7 +84,7 @@ RUNNERS = POOLS | {
         "    os.replace('state.new', state)\nreturn []",
         offers=("",),
     ),
-    **dict.fromkeys(["each", *SHAPES, *FANS, *UNORDERED], Runner("", offers=("",))),
+    **dict.fromkeys(["each", *SHAPES, *SCRATCH, *FANS, *UNORDERED], Runner("", offers=("",))),
     **{name: Runner("", offers=("",), refusal=style.refusal) for name, style in STYLES.items()},
 }
 START_METHODS = ("fork", "forkserver", "spawn")
@@ -125,6 +125,11 @@ class Command(NamedTuple):
     def is_detached(self):
         return "--detach" in self.words
 
+    @property
+    def is_for_boards(self):
+        """Return whether a tag keeps its work off the laptop."""
+        return "--tag board" in self.words or self.driver == "boards.toml"
+
 
 MENDED = "mended"
 """The script first fails at its end, with other data. Then both are edited, and the job is retried."""
@@ -132,7 +137,7 @@ OVER_FILES = "map-files"
 """Its items are the input files of the first step, and not numbers."""
 _SUBMIT = "submit --tag board"
 _UNTIMED = tuple(name for name in POOLS if name != "timed")
-_GRAPHS = (*SHAPES, *SHAPES, *UNORDERED)
+_GRAPHS = (*SHAPES, *SHAPES, *SCRATCH, *UNORDERED)
 COMMANDS = {
     "python": Command("python", (*POOLS, "dask"), 44, True),
     "remote": Command("python --remote", _UNTIMED, 4, True),

@@ -135,6 +135,18 @@ def state_of(i):
 
 _DRAWS = "random.seed(3)\n\ndef state_of(i):\n    return random.getrandbits(30)"
 _SHARED = "SEEN = []\n\ndef state_of(i):\n    SEEN.append(i)\n    return len(SEEN)"
+_SHARED_OBJECT = """class Tally:
+    def __init__(self):
+        self.last = 0
+
+    def advance(self, i):
+        self.last = (self.last + i + 1) % 97
+        return self.last
+
+TALLY = Tally()
+
+def state_of(i):
+    return TALLY.advance(i)"""
 
 _WITHOUT_FILES = "def use_files(i): pass\n\ndef before(): pass\n\ndef after(): pass"
 
@@ -204,6 +216,7 @@ STYLES |= {
 }
 # Futures of one function may each change their copy, as the calls of a process pool do.
 STYLES["shared-graph"] = Style(f"{_STATEFUL}{_SHARED}\n\n{_IN_ORDER}", is_graph=True, refusal="'SEEN'")
+STYLES["object-graph"] = Style(f"{_STATEFUL}{_SHARED_OBJECT}\n\n{_IN_ORDER}", is_graph=True, refusal="'TALLY")
 LACKS_EDGE = "unordered-files"
 FILE_STYLES = {
     "files": Style(_IN_ORDER, is_graph=True, has_files=True),

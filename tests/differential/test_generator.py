@@ -14,7 +14,7 @@ from tests.differential.drivers import DRIVERS, shell_script
 from tests.differential.faults import Strike
 from tests.differential.oracle import AT_HOME, OUTSIDE, REFUSED, WITH_NODES, WRONG, Run, judge
 from tests.differential.parts import PARTS, PURE
-from tests.differential.pipelines import FANS, SHAPES, SOURCES, UNORDERED, stages_of
+from tests.differential.pipelines import FANS, SCRATCH, SHAPES, SOURCES, UNORDERED, stages_of
 from tests.differential.programs import Step, draw, draw_forms, parse
 from tests.differential.runners import FORMS
 from tests.differential.scripts import TaskRun, blocks_of, files_of, needs_of, repeated_without_cause, runs_in
@@ -43,8 +43,8 @@ def test_the_share_of_scripts_can_be_chosen():
 
 
 def test_a_pipeline_is_drawn_in_all_forms_with_one_local_run():
-    families = list(map(draw_forms, range(200)))
-    assert {family[0].runner for family in families} == {*SHAPES, *FANS, *UNORDERED}
+    families = list(map(draw_forms, range(300)))
+    assert {family[0].runner for family in families} == {*SHAPES, *SCRATCH, *FANS, *UNORDERED}
     for family in families:
         assert len({shell_script(stages_of(program, "echo", [("in", "out")])) for program in family}) == 1
         assert len(family) == len(FORMS) + (family[0].runner in FANS)

@@ -25,7 +25,8 @@ from tests.differential.faults import (
     scripts_on_one_board,
     strike,
 )
-from tests.differential.files import SECRET_VARIABLE, Files
+from tests.differential.files import Files, move_in
+from tests.differential.parts import SECRET_VARIABLE
 from tests.differential.programs import GROUP
 from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
 from tests.mesh_processes import wait_for
@@ -357,6 +358,7 @@ def _run_with_faults(house, programs, faults):
 
 def run_all(house, programs):
     """Yield a finished trial for each program. Neighbours that meet the same fault meet it together."""
+    move_in(house)
     for faults, group in itertools.groupby(programs, lambda program: program.faults):
         waiting = iter(group)
         while faults and (some := list(itertools.islice(waiting, GROUP))):

@@ -5,17 +5,27 @@ from __future__ import annotations
 import pytest
 
 from tests.differential import oracle
-from tests.differential.programs import draw, draw_forms, parse
+from tests.differential.programs import parse
+from tests.differential.runners import FORMS
 from tests.differential.trials import run_all
 from tests.netns.household import needs_household
 from tests.netns.unlike_household import UnlikeHousehold
 
 pytestmark = needs_household()
 
-SEEDS = (91, 92, 93, 94, 96, 97, 98, 99)
-"""Several of these go wrong if no trace raises a doubt. A change of the tables draws others."""
-FORMS_SEEDS = (2, 4)
-"""A pipeline of several stages that is edited, and one that is also a map."""
+SEEDED = (
+    "python/starmap_async newer-python:parent:rare finalizer:parent which:parent:rare",
+    "detached/loop missing",
+    "submit/executor/forkserver append-new",
+    "python/apply exit-status:ignored second-stage:ignored:rare",
+    "make/ignored which:project:rare asyncio",
+    "flow-detached/chain broken",
+    "networkx/chain/lost-input missing:unnamed:rare path-zip:unnamed read:unnamed:rare",
+    "python/starmap_async which:added:rare rename-folder:added newer-than-main:added",
+)
+"""Several of these go wrong if no trace raises a doubt."""
+PIPELINES = {"split/same-size variable": FORMS, "inputs/setting walk": (*FORMS, "fan")}
+"""One of several stages that is edited, and one that is also a map."""
 SHRUNK = (
     "python/imap convert",
     "python/imap older-prints log-on-demand",
@@ -60,12 +70,10 @@ def unlike():
 @pytest.mark.gate
 @pytest.mark.parametrize(
     "programs",
-    [[draw(seed, scripts_share=0) for seed in SEEDS], list(map(parse, SHRUNK)), list(map(parse, SCRIPTS))],
+    [list(map(parse, lines)) for lines in (SEEDED, SHRUNK, SCRIPTS)],
     ids=["seeded", "shrunk", "scripts"],
 )
 def test_no_program_is_wrong(unlike, programs):
-    # A program's own timeouts would measure the other lanes of tests.
-    programs = [program for program in programs if program.runner != "timed" and not program.needs_numpy]
     trials = list(run_all(unlike, programs))
     wrong = [trial.report() for trial in trials if trial.outcome in (oracle.WRONG, oracle.INVALID)]
     assert not wrong, "\n\n".join(wrong)
@@ -73,9 +81,9 @@ def test_no_program_is_wrong(unlike, programs):
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("seed", FORMS_SEEDS)
-def test_all_forms_of_a_pipeline_give_the_local_run(unlike, seed):
-    trials = list(run_all(unlike, draw_forms(seed)))
+@pytest.mark.parametrize("pipeline", PIPELINES, ids=["edited", "map"])
+def test_all_forms_of_a_pipeline_give_the_local_run(unlike, pipeline):
+    trials = list(run_all(unlike, [parse(f"{form}/{pipeline}") for form in PIPELINES[pipeline]]))
     wrong = [trial.report() for trial in trials if trial.outcome not in (oracle.WITH_NODES, oracle.AT_HOME)]
     assert not wrong, "\n\n".join(wrong)
 
