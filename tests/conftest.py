@@ -69,10 +69,10 @@ def time_limit(request: pytest.FixtureRequest):
 @pytest.hookimpl(trylast=True)
 @pytest.fixture(scope="session", autouse=True)
 def _own_exit_code() -> Iterator[None]:
-    """Keep the failed futures that tests never read from deciding the exit code of pytest."""
+    """Keep the failed futures and unclosed files of tests from deciding the exit code of pytest."""
     yield
     if program_end := sys.modules.get("swarm.client.program_end"):
-        program_end.unread.clear()
+        program_end.fail_at_exit = lambda: None
 
 
 def pytest_exception_interact(

@@ -8,17 +8,12 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
-from typing import Final, Protocol, final
+from typing import Final, final
 
-
-class _Errors(Protocol):
-    def has_unread(self) -> bool: ...
-
+from swarm.exec.runtime.calls.unread import Unread, unread
 
 unfinished: Final[dict[object, Callable[[bool], object]]] = {}
 """For each open session with work, what waits for that or, given True, cancels it."""
-unread: Final[list[_Errors]] = []
-"""Of actors, open jobs and closed sessions. The program may yet read those of futures that it holds."""
 lenient: Final = threading.Event()
 """Is set by the adapter of a system that only prints the unread errors of actors and open jobs."""
 
@@ -41,6 +36,15 @@ def fail_at_exit() -> None:
         vars(sys)["swarm_exit"] = _FailingExit()
 
 
+def fail_unclosed(name: str, attempt: object) -> None:
+    """Fail the program, or the attempt, that has opened a file to write it and has dropped it."""
+    text = f"{name!r} was not written: close it, or use `with`"
+    sys.stderr.write(f"swarm: {text}\n")
+    unread.failures.append(Unread(attempt, lambda: text))
+    if attempt is None and not threading.main_thread().is_alive():  # the exit hook has run
+        fail_at_exit()
+
+
 def _other_threads() -> list[threading.Thread]:
     alive = [thread for thread in threading.enumerate() if thread.is_alive() and not thread.daemon]
     return [thread for thread in alive if thread is not threading.current_thread()]
@@ -58,12 +62,12 @@ def _finish() -> None:
         except BaseException as error:  # also Ctrl-C; the other meshes have to end as well
             traceback.print_exception(error.with_traceback(None))
             has_failed = True
-    if not has_crashed and (has_failed or any([errors.has_unread() for errors in unread])):
+    if not has_crashed and (has_failed or unread.take(None)):
         fail_at_exit()
 
 
 def _at_exit() -> None:
-    if not (unfinished or unread):
+    if not (unfinished or unread.failures):
         return
     if _other_threads():  # some end only when a later hook tells them to
         threading.Thread(target=_finish, name="swarm exit").start()
@@ -73,7 +77,7 @@ def _at_exit() -> None:
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=unfinished.clear)
-    os.register_at_fork(after_in_child=unread.clear)
+    os.register_at_fork(after_in_child=unread.failures.clear)
 # Under `atexit` no thread could save files, and other hooks would have stopped the nodes.
 with contextlib.suppress(RuntimeError):  # first imported while Python exits
     threading._register_atexit(_at_exit)  # type: ignore[attr-defined]  # private

@@ -301,10 +301,9 @@ class SessionJobs:
                 failures.append(job.failures.get(task) or next(iter(job.failures.values())))
         for failure in filter(None, failures):
             raise fresh(failure)
-        if not is_in_task():
-            program_end.unread.extend(
-                [job.unretrieved for job in self._all() if job.unretrieved.has_unread()]
-            )
+        for job in self._all():
+            if job.unretrieved.first_unread():
+                job.unretrieved.fail_unless_read()
 
     def _finish(self, cancel: bool) -> None:
         """End the work of a program that exits. The session stays open for other exit hooks."""

@@ -8,13 +8,14 @@ import errno
 import io
 import os
 import time
-import warnings
 from collections import deque
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final
 
+from swarm.client.program_end import fail_unclosed
 from swarm.core.errors import SwarmError
 from swarm.core.ids import ObjectName
+from swarm.exec.runtime.current import current
 from swarm.fs.checksums import CHUNK_BYTES, stored_size, with_sums
 from swarm.fs.paths import error_about
 from swarm.fs.remote import MISSING_S, Located, Remote
@@ -178,6 +179,7 @@ class Output(io.BufferedIOBase):
         self.name = path
         self._size = self._size_at_open = size
         self._has_failed = False
+        self._attempt = current.attempt
 
     def writable(self) -> bool:
         return True
@@ -230,7 +232,8 @@ class Output(io.BufferedIOBase):
     def __del__(self) -> None:
         if not self.closed:  # it may be incomplete
             self._end()
-            warnings.warn(f"{self.name!r} was not written: close it, or use `with`", stacklevel=1)
+            if not self._has_failed:  # else its user has had the error
+                fail_unclosed(self.name, self._attempt)
 
 
 class Writer(Output):

@@ -7,10 +7,11 @@ import errno
 import io
 import os
 import secrets
-import sys
 from collections import deque
 from typing import Any, Final, final
 
+from swarm.client.program_end import fail_unclosed
+from swarm.exec.runtime.current import current
 from swarm.localfiles.access import PIECE_BYTES, os_error
 from swarm.localfiles.requests import Pending, Ticket
 
@@ -124,6 +125,7 @@ class Writer(io.BufferedIOBase):
     def __init__(self, ticket: Ticket, path: str, how: str, **finish: Any) -> None:
         self.name, self.mode, self._ticket = path, f"{how}b", ticket
         self._finish = {"commit": how, **finish}
+        self._attempt = current.attempt
         self._key = secrets.token_hex(8)
         self._buffer = bytearray()
         self._sent = 0
@@ -176,7 +178,7 @@ class Writer(io.BufferedIOBase):
         # Whoever dropped it may have failed half way. No request is sent: this may run in the link's thread.
         if not self.closed:
             super().close()
-            sys.stderr.write(f"swarm: {self.name!r} was not written, because it was never closed\n")
+            fail_unclosed(self.name, self._attempt)
 
     def _send(self, left: int, **finish: Any) -> None:
         """Send the buffer, and wait until at most `left` requests are under way."""

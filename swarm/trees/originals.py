@@ -19,7 +19,9 @@ REPLACED: Final = 0
 APPENDED: Final = 1
 DELETED: Final = 2
 CLAIMED: Final = 3
-"""There was no such file, and the task created it on that condition (``O_EXCL``)."""
+"""There was no such file, and the task would not have replaced one: it is a lock, or a database."""
+UPDATED: Final = 4
+"""As `REPLACED`, by a call that has read the file first."""
 
 UNRELOCATED: Final = (
     "a node's path of the folder, a link that leads outside, a pipe or a socket; "

@@ -223,7 +223,7 @@ class ResultWriter:
         elif not self._log.has(subject, key):
             self.faults[name] = (
                 f"{name!r} was created as a new file more than once, as tasks do not see each other's "
-                "writes; if it is a lock, divide the work by arguments instead"
+                "writes; if it is a lock or a database, give each task its own"
             )
 
     def _is_edited(self, path: Path) -> bool:

@@ -41,13 +41,16 @@ class Gate:
 
     Attributes:
         appends: of the names that were opened to write, whether that was only ever to append.
-        claims: those among them that were created exclusively.
+        claims: those among them that were not emptied first, and whether they were created exclusively.
+        updates: those that were read first.
     """
 
     def __init__(self, tree: Tree, header: Header) -> None:
         self.appends: dict[str, bool] = {}
         self._tree, self._header = tree, header
-        self.claims: set[str] = set()
+        self.claims: dict[str, bool] = {}
+        self.updates: set[str] = set()
+        self._read_inodes: set[int] = set()
         self._stored: dict[str, str] | None = None
         self._deferred: dict[str, list[str]] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines() if header.is_of_windows])
@@ -72,6 +75,11 @@ class Gate:
         else:
             self._prepare(request)
         return None
+
+    def forget_task(self) -> None:
+        """Begin the attributes anew."""
+        for names in (self.appends, self.claims, self.updates, self._read_inodes):
+            names.clear()
 
     def build_named(self, *paths: str) -> None:
         """Build the deferred folders whose names some paths have, in any spelling; raises as `Tree` does."""
@@ -150,12 +158,9 @@ class Gate:
             raise FileUnavailable(
                 f"the task reads {name!r}, which an earlier task still has open to append; close it there"
             )
-        is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
         is_change = flags & (os.O_ACCMODE | os.O_EXCL) or action == REMOVE
         if is_change and self._header.is_in_place and (name := self._name_of(path)):
-            self.appends[name] = is_append and self.appends.get(name, True)
-            if flags & os.O_EXCL and not only_overwrites(request.pid):
-                self.claims.add(name)
+            self._note_change(name, request)
         try:
             status = os.lstat(path) if action == REMOVE else os.stat(path)
         except OSError as error:
@@ -163,12 +168,30 @@ class Gate:
                 self.answer(None)
             self._check_absent(request)
             return
+        if is_read and self._header.is_live:
+            self._read_inodes.add(status.st_ino)
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
         elif status.st_ino in tree.placeholders and not (action == OPEN and flags & os.O_DIRECTORY):
             # `cp` and `mv` test their targets by opening them as folders, which needs no content.
             with contextlib.suppress(FileNotFoundError):  # the caller has died
                 self._prepare_placeholder(request, status)
+
+    def _note_change(self, name: str, request: Request) -> None:
+        flags = request.flags
+        if name not in self.appends:  # from then on, the file is the task's own doing
+            keeps_content = flags & (os.O_ACCMODE | os.O_TRUNC | os.O_APPEND) == os.O_RDWR
+            try:
+                if os.stat(request.path).st_ino in self._read_inodes or (
+                    keeps_content and self._header.is_live
+                ):
+                    self.updates.add(name)
+            except OSError:
+                is_claim = flags & os.O_CREAT and (keeps_content or flags & os.O_EXCL)
+                if is_claim and not only_overwrites(request.pid):
+                    self.claims[name] = bool(flags & os.O_EXCL)
+        is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
+        self.appends[name] = is_append and self.appends.get(name, True)
 
     def _fill_leaving(self, request: Request) -> None:
         """Fill the placeholders that a call renames or links out of the tree, where they would stay zeros."""

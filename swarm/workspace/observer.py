@@ -37,11 +37,14 @@ _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)
 """The flags of opens that only test a name. A Mac has no O_PATH."""
 _LISTED_NAMES_MAX: Final = 200
-_OVERWRITERS: Final = re.compile(
-    r"/usr/bin/([\w-]+-linux-\w+-)?"
-    r"(cp|mv|ln|install|tar|unzip|gzip|bzip2|xz|zstd|as|ld|convert|magick|ffmpeg)([.-][\w.]+)?"
-)
-"""Installed programs that test a target only to replace it, or to refuse that."""
+_INSTALLED_PROGRAM: Final = re.compile(r"/usr/bin/(?:[\w-]+-linux-\w+-)?([a-z]\w*)(?:[.-][\w.]+)?")
+_OVERWRITERS: Final = {
+    **dict.fromkeys(["cp", "mv", "ln", "install"], r"-[aDdfLlmPpRrsTtv]+\d*|--"),
+    "tar": r"-[aCcfJjmopvxz]+|--(strip-components|directory|file|extract|zstd|no-same-owner)\b.*|-",
+    "unzip": r"-[djoq]+",
+    **dict.fromkeys(["gzip", "bzip2", "xz", "zstd", "as", "ld", "convert", "magick", "ffmpeg"], r".*"),
+}
+"""Installed programs that test a target only to replace it or to fail, with the options that keep it so."""
 
 
 class Begun(NamedTuple):
@@ -285,9 +288,18 @@ def _use_of_existing(request: Request) -> int:
 def only_overwrites(thread: int) -> bool:
     """Return whether a program writes the same target, or fails, whatever it finds there."""
     try:
-        return bool(_OVERWRITERS.fullmatch(os.readlink(f"/proc/{thread}/exe")))
-    except OSError:  # it has died, or the request is of an untraced Python
+        found = _INSTALLED_PROGRAM.fullmatch(os.readlink(f"/proc/{thread}/exe"))
+        if not found or found[1] not in _OVERWRITERS:
+            return False
+        with open(f"/proc/{thread}/cmdline", "rb") as file:
+            _, first, *rest = os.fsdecode(file.read()).split("\0")
+    except (OSError, ValueError):  # it has died, or the request is of an untraced Python
         return False
+    if found[1] == "tar" and not first.startswith("-"):  # as in `tar xf`
+        first = f"-{first}"
+    return all(
+        [re.fullmatch(_OVERWRITERS[found[1]], word) for word in (first, *rest) if word.startswith("-")]
+    )
 
 
 def installation() -> tuple[str, ...]:

@@ -108,15 +108,15 @@ def test_a_large_file_has_two_copies_and_is_read_by_range(files, nodes):
     assert 2 * len(LARGE) < usage.stored < 2.001 * len(LARGE)
 
 
-def test_a_write_appears_whole_or_not_at_all(files):
+def test_a_write_appears_whole_or_not_at_all(files, capsys):
     files.write_bytes("/f", b"old")
     for mode, data in [("wb", LARGE), ("w", "text")]:
         with contextlib.suppress(KeyError), files.open("/f", mode) as writer:
             writer.write(data)
             assert files.read_bytes("/f") == b"old"
             raise KeyError
-    with pytest.warns(UserWarning, match="'/f' was not written"):
-        files.open("/f", "w").write("never closed")
+    files.open("/f", "w").write("never closed")
+    assert "'/f' was not written" in capsys.readouterr().err
     assert files.read_bytes("/f") == b"old"
 
     first, second = files.open("/x", "xb"), files.open("/x", "xb")

@@ -88,6 +88,59 @@ def test_a_lock_that_two_tasks_take_is_a_failure_and_a_scratch_copy_is_none(type
     typed("echo 1 > a; echo 2 > b; swarm map a b -- sh -c 'cp {} tmp; cat tmp'")
 
 
+UNORDERED = """
+import contextlib, fcntl, os, pathlib, sqlite3, subprocess, sys, time, networkx, swarm
+def lock(number):
+    with contextlib.suppress(FileExistsError): open("taken", "x").close()
+def database(number):
+    with contextlib.closing(sqlite3.connect("rows.db")) as base, base:
+        base.execute("create table if not exists rows (number)")
+        base.execute("insert into rows values (?)", [number])
+def counter(number):
+    path = pathlib.Path("count")
+    path.write_text(str(int(path.read_text()) + 1))
+def first_copy(number):
+    subprocess.run(f"echo {number} > {number}; cp -n {number} first", shell=True)
+def harmless(number):
+    fcntl.flock(os.open("guard", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+    pathlib.Path("rows.db").unlink(missing_ok=True)
+    database(number)
+    pathlib.Path("count").write_text(str(number))
+    pathlib.Path("count").read_text()
+def late(work, number):
+    time.sleep(0.5)
+    work(number)
+work = globals()[sys.argv[2]]
+graph = networkx.DiGraph()
+graph.add_nodes_from([(number, {"task": swarm.task(work, number)}) for number in range(2)])
+with swarm.connect() as mesh:
+    if sys.argv[1] == "graph":
+        mesh.run_graph(graph).results()
+    elif sys.argv[1] == "futures":
+        mesh.gather([mesh.submit(late, work, number) for number in range(2)])
+    else:
+        for number in range(3): mesh.submit(work, number).result()
+"""
+
+
+@pytest.mark.parametrize("form", ["graph", "futures"])
+def test_unordered_tasks_that_build_on_one_file_fail(typed, form):
+    typed("echo 0 > count", job=UNORDERED)
+    for work, file in [
+        ("lock", "taken"),
+        ("database", "rows.db"),
+        ("counter", "count"),
+        ("first_copy", "first"),
+    ]:
+        assert f"{file!r}" in typed(f"python job.py {form} {work}", 1).stderr.splitlines()[-1]
+    typed(f"rm -f rows*.db; python job.py {form} harmless")
+
+
+def test_futures_that_wait_for_each_other_may_update_a_file(typed):
+    typed("echo 0 > count; python job.py turns counter && python job.py turns database", job=UNORDERED)
+    assert typed("cat count").stdout == "3"
+
+
 @pytest.mark.parametrize("line", ["swarm submit job.py", "python job.py graph", "python job.py future"])
 def test_a_file_in_the_home_folder_that_a_task_could_not_replace_is_a_failure(typed, line):
     job = """
@@ -116,6 +169,13 @@ def test_a_map_with_a_quorum_or_many_tasks_is_checked(typed, option):
     assert "missing edge" in typed(f"{line} 'cat 1.a; echo new > {{}}.a'", 1).stderr
 
 
+def test_a_task_with_too_many_reads_to_record_may_have_read_any_file(typed):
+    fill = "import os\nos.mkdir('d')\nfor _ in range(1500): open('d/' + os.urandom(12).hex(), 'w').close()"
+    line = "swarm map --quorum 1 --range 1-2 -- sh -c '[ {} = 1 ] && cat a d/* || echo new > %s'"
+    typed(f"python fill.py; echo old > a; {line % 'b'}", fill=fill)
+    assert "missing edge" in typed(line % "a", 1).stderr
+
+
 @pytest.mark.parametrize(
     ("work", "code"),
     [
@@ -131,6 +191,35 @@ def test_a_map_with_a_quorum_or_many_tasks_is_checked(typed, option):
 def test_an_unread_error_of_an_actor_or_open_job_fails_the_program(typed, work, code):
     start = "import swarm, swarm.adapter.exits\nclass Log:\n    def add(self, row): return row['value']"
     typed("python job.py", code, job=f"{start}\nwith swarm.connect() as mesh:\n    {work}")
+
+
+IN_TASK = """
+import sys, swarm, swarm.fs
+class Log:
+    def add(self, row): return row["value"]
+def actor(is_right):
+    with swarm.connect() as mesh:
+        log = mesh.actor(Log)
+        future = log.add({})
+        log.add({"value": 1}).result()
+        is_right and future.exception()
+def file(is_right):
+    opened = swarm.fs.FileSystem().open("/notes", "w")
+    opened.write("text")
+    is_right and opened.close()
+with swarm.connect() as mesh:
+    for work in (actor, file):
+        print(mesh.submit(work, False).exception(), mesh.submit(work, True).result(), sep="\\nresult ")
+    held = swarm.fs.FileSystem().open("/held", "w") if sys.argv[1] == "held" else file(False)
+"""
+
+
+@pytest.mark.parametrize("ending", ["held", "dropped"])
+def test_an_unread_error_or_an_unclosed_file_fails_its_task_or_program(typed, ending):
+    actor, file, rest = typed(f"python job.py {ending}", 1, job=IN_TASK).stdout.split("\nresult None\n")
+    assert "never retrieved" in actor
+    assert "'/notes' was not written" in file
+    assert not rest
 
 
 OBSERVERS = """
@@ -180,6 +269,7 @@ def test_a_task_that_observes_its_own_output_is_not_reused(typed):
         ("[ -e d/$0 ] && echo kept || cp in d/$0", "kept\n"),
         ("ls d; echo > d/$0", "1\n"),
         ("cp in d/$0; echo $$", None),
+        ("cp -b in d/$0; [ -e d/$0~ ] && echo kept; true", "kept\n"),
     ],
 )
 def test_nor_is_that_of_a_map(typed, script, again):

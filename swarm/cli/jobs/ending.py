@@ -112,7 +112,7 @@ def show_end(
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data, delivery.origins)
     stale = report_conflicts(opened, tasks, delivery.save, bool(failed)) if row.get("is_map") else []
-    stale += delivery.report_faults()
+    stale += [name for name in delivery.report_faults() if name not in stale]
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}

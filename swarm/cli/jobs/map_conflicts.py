@@ -6,6 +6,7 @@ import contextlib
 import functools
 import os
 import posixpath
+import stat
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -46,10 +47,13 @@ def report_conflicts(opened: Mesh, results: Listing, folder: Path | None, has_fa
     if not any(result.role == CREATED and result.size for task in results for result in task):
         return []
     from swarm.workspace.steps.edges import missing_edges
+    from swarm.workspace.steps.task_record import ANY_FILE
 
     runs = list(_runs(opened, results))
     if runs and has_failed:
         runs += _failed_runs(opened, results.jobs()[0][0], runs[0].files)
+    replaced = {name for run in runs for name in run.record.replaced}
+    runs = [_having_read(run, replaced) if run.record.read == ANY_FILE else run for run in runs]
     # A file that a task looks for, writes and does not read again is no scratch file.
     begun = {
         name
@@ -99,6 +103,15 @@ def _run_of(files: Result, record: TaskRecord, resolve: Callable[[str], str]) ->
     used = {real: name for name in record.versions for real in (resolve(name), name)}
     return _Run(
         files, record, used, {*record.written, *map(resolve, record.written)} if files.size else set()
+    )
+
+
+def _having_read(run: _Run, names: set[str]) -> _Run:
+    """Return a run as if it had read those of some files that it has not written itself."""
+    others = names - run.written
+    versions = dict.fromkeys(others, (stat.S_IFREG, 0)) | run.record.versions
+    return run._replace(
+        record=run.record._replace(versions=versions), used=run.used | {name: name for name in others}
     )
 
 

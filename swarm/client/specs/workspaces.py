@@ -21,7 +21,7 @@ from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.exec.ipc.missed_files import advice_for, misses_in
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
-from swarm.trees.originals import APPENDED, CLAIMED
+from swarm.trees.originals import APPENDED, CLAIMED, UPDATED
 from swarm.trees.staging import why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
@@ -211,6 +211,13 @@ class SessionFiles:
         workspace.has_edits |= bool(originals)
         self._writers[workspace].commit(staged, label, key)
         faults = self._writers[workspace].take_faults(self._written.get(workspace, ()))
+        for name in {*whole}.difference(own):
+            is_of_task = workspace.header.layout.own_name(name) in self._written.get(workspace, ())
+            if is_of_task and originals[name].change == UPDATED:
+                faults.append(
+                    f"{label!r} has updated {name!r} without the changes of another task; "
+                    "wait for that task first, or pass its future as an argument"
+                )
         workspace.note_returned(own)
         self._written.setdefault(workspace, set()).update(
             map(workspace.header.layout.own_name, [*names, *originals])

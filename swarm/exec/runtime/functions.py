@@ -24,6 +24,7 @@ from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
 from swarm.exec.runtime.calls.task_state import TaskState
+from swarm.exec.runtime.calls.unread import unread
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes, wrong
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
@@ -134,6 +135,8 @@ class PythonRunner:
                     _Sliced(name, payload, OutputWriter(self._store, stem)) if payload[-1:] < b"\2" else None
                 )
                 result = self._call(loaded, payload, given, name, output_count, sliced)
+                if unread.failures and (why := unread.take(attempt)) and self._state.is_of_user:
+                    raise wrong_result(sendable(f"in {name!r}, {why}"[:MESSAGE_SIZE_MAX]))
                 if self._state.is_of_user:
                     self._state.after_call(attempt)
                 if settle is not None:

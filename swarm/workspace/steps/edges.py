@@ -180,6 +180,7 @@ class _Graph:
             is_log = name in appended and (seen.is_read or seen.is_missed)
             if name not in own or is_log or (seen.is_read and seen.version):
                 yield _Use(run, "reads" if seen.version else "misses", name, _equal_to(seen))
+        yield from [_Use(run, "creates", name, (REMOVED,)) for name in run.claimed]
         yield from [_change_of(run, name) for name in run.changes if name in self._passed_on]
         for folder, names in run.listed.items():
             for name in self._matching(folder, run.wildcards.get(folder, ("*",))):

@@ -41,6 +41,7 @@ class StepRecord(NamedTuple):
         is_stacked: whether the leader passes its layer on (`layers.stacked`). Its place in the graph is then
             blank, and so are the names of a function without a `StepOrder`.
         is_serial: as in `StepOrder`; such a run needs no trace.
+        claimed: those of `changes` that it has created as a lock or a database; see `CLAIMED`.
     """
 
     order: tuple[int, int]
@@ -66,6 +67,7 @@ class StepRecord(NamedTuple):
     unrelocated: tuple[str, ...] = ()
     is_stacked: bool = False
     is_serial: bool = False
+    claimed: tuple[str, ...] = ()
 
 
 def packed_records(records: list[StepRecord]) -> bytes:

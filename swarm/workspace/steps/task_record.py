@@ -25,6 +25,10 @@ INHERITED: Final = (-1,)
 """The version of a name that an earlier call has found in a layer."""
 NETWORK: Final = "they use the network"
 """The obstacle of a task that has no other."""
+ANY_FILE: Final = ("",)
+"""Stands for the reads of a task that are too many to record."""
+
+
 HIDDEN: Final = "~/."
 """How the names of settings and caches in the home folder begin."""
 

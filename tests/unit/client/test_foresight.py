@@ -52,7 +52,9 @@ def test_the_sitecustomize_of_a_node_is_no_module_of_the_project(tmp_path):
     assert subprocess.check_output([sys.executable, "-c", script], env=variables, cwd=tmp_path) == b"{}\n"
 
 
-@pytest.mark.parametrize(("module", "is_hidden"), [("PIL.Image", False), ("PIL.ImageCms", True), ("cffi", True)])
+@pytest.mark.parametrize(
+    ("module", "is_hidden"), [("PIL.Image", False), ("PIL.ImageCms", True), ("cffi", True)]
+)
 def test_a_library_that_opens_files_by_itself_is_hidden_code(module, is_hidden):
     script = f"import {module}\nfrom swarm.workspace.tracing.libraries import *\nprint(has_hidden_code())"
     assert subprocess.check_output([sys.executable, "-c", script], text=True) == f"{is_hidden}\n"

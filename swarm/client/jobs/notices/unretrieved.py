@@ -9,7 +9,8 @@ from typing import Final, final
 from swarm.client import program_end
 from swarm.client.console.stderr import say
 from swarm.core.errors import SwarmError, TaskFailed
-from swarm.exec.runtime.this_task import is_in_task
+from swarm.exec.runtime.calls.unread import Unread, unread
+from swarm.exec.runtime.current import current
 
 PRINTED_MAX: Final = 20
 """Different errors of one job or actor."""
@@ -28,6 +29,7 @@ class UnretrievedErrors:
 
     def __init__(self, fails_program: bool = False) -> None:
         self.fails_program = fails_program
+        self._attempt = current.attempt
         self._texts: dict[int, str] = {}  # by task; "" when its error is not to be printed
         self._printed: set[str] = set()
         self._finalizer: object = None
@@ -40,8 +42,12 @@ class UnretrievedErrors:
             self._texts.setdefault(task, f"{error}: {cause!r}" if cause is not None else str(error))
             if self._finalizer is None:
                 self._finalizer = weakref.finalize(self, _print_all, self._texts, self._printed)
-                if self.fails_program and not (program_end.lenient.is_set() or is_in_task()):
-                    program_end.unread.append(self)
+                if self.fails_program and not program_end.lenient.is_set():
+                    self.fail_unless_read()
+
+    def fail_unless_read(self) -> None:
+        """Let the program or task that has submitted the work fail, if it ends with an unread error."""
+        unread.failures.append(Unread(self._attempt, self.first_unread))
 
     def dismiss(self, task: int) -> None:
         """Never print the error of a task, present or future: somebody takes care of it."""
@@ -63,9 +69,10 @@ class UnretrievedErrors:
         """Return whether somebody has taken care of a task's error."""
         return self._texts.get(task) == ""
 
-    def has_unread(self) -> bool:
-        """Return whether an error was printed, or would be if the program ended now."""
-        return bool(self._printed) or any(self._texts.copy().values())
+    def first_unread(self) -> str:
+        """Return an error that was printed, or would be if the program ended now; "" if there is none."""
+        text = next(filter(None, [*self._printed, *self._texts.copy().values()]), "")
+        return text and f"an error was never retrieved: {text}"
 
     def forget(self, task: int) -> None:
         """Report a task of which no more news will come."""

@@ -307,5 +307,10 @@ def _brief(record: TaskRecord) -> bytes:
     brief = record._replace(obstacle="they have no record of what they read", sought=sought)
     brief = brief._replace(digests={}, node_files=(), modules={})
     if len(packed := brief.packed()) > RECORD_BYTES_MAX:  # its writes may still matter to other tasks
-        packed = brief._replace(read=(), versions={}, sought=(), asked=()).packed()
+        from swarm.workspace.steps.task_record import ANY_FILE
+
+        missed = {name: version for name, version in brief.versions.items() if not version}
+        brief = brief._replace(read=ANY_FILE, versions=missed, asked=())
+        if len(packed := brief.packed()) > RECORD_BYTES_MAX:
+            packed = brief._replace(versions={}, sought=()).packed()
     return packed if len(packed) <= RECORD_BYTES_MAX else b""

@@ -26,6 +26,7 @@ from swarm.exec.runtime.programs.context import Stream, TaskContext
 from swarm.exec.runtime.programs.orders import map_of
 from swarm.exec.runtime.steps.gathered import (
     changes_in,
+    claimed_in,
     first_record,
     placed_changes,
     stored_outputs,
@@ -162,6 +163,7 @@ class CommandStep:
             records.append(
                 self._record._replace(
                     changes=self._shared(placed),
+                    claimed=claimed_in(self.originals),
                     unrelocated=tuple(map(from_result_name, tree.unrelocated)),
                     doubts=self._record.doubts or tree.doubts(),
                 )

@@ -14,7 +14,7 @@ from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.folders.files_beside import written_outside
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.trees.layout import from_result_name, is_within
-from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original
 from swarm.trees.walk import walk
 from swarm.wire.codec import pack
 from swarm.wire.facts import Output
@@ -65,6 +65,11 @@ def changes_in(folder: Path, given: Mapping[str, Original], is_compared: bool = 
             yield change._replace(digest=layers.digest_of_pieces(change.pieces()))
     for name in [name for name, one in originals.items() if one.change == DELETED]:
         yield Change((0, 0), from_result_name(name), REMOVED)
+
+
+def claimed_in(originals: Mapping[str, Original]) -> tuple[str, ...]:
+    """Return `StepRecord.claimed`, given what `TaskTree.gather` has returned."""
+    return tuple([from_result_name(name) for name in sorted(originals) if originals[name].change == CLAIMED])
 
 
 def placed_changes(

@@ -26,7 +26,13 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.call_records import CallRecords
-from swarm.exec.runtime.steps.gathered import changes_in, first_record, placed_changes, stored_outputs
+from swarm.exec.runtime.steps.gathered import (
+    changes_in,
+    claimed_in,
+    first_record,
+    placed_changes,
+    stored_outputs,
+)
 from swarm.exec.runtime.steps.numbered_steps import take_layers
 from swarm.wire.facts import Output, outputs_untrusted
 from swarm.wire.messages import KIND_PROGRAM
@@ -152,6 +158,7 @@ class StackedSteps:
                 list, changes_in(left.folder, left.originals, order.is_compared)
             )
             placed = placed_changes(tree, made, order, record, began)
+            record = record._replace(claimed=claimed_in(left.originals))
         changes = {
             change.name: (change.kind, change.digest, is_renamed)
             for change, is_renamed in placed

@@ -15,7 +15,7 @@ from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, written_in_group
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
-from swarm.trees.originals import CLAIMED, Original
+from swarm.trees.originals import CLAIMED, REPLACED, UPDATED, Original
 from swarm.workspace.manifest import AHEAD, ON_DEMAND
 from swarm.workspace.paths import Relocation, scratch_of
 from swarm.workspace.writes import Notes, Writes, written_so_far
@@ -55,8 +55,7 @@ class TaskChanges:
         else:
             self._tree.restore(changes)
         self._take_untraced_appends()
-        self._files.gate.appends.clear()
-        self._files.gate.claims.clear()
+        self._files.gate.forget_task()
         return files
 
     def fill_inputs(self, inputs: Mapping[str, tuple[bytes, int]]) -> list[str]:
@@ -94,22 +93,28 @@ class TaskChanges:
             open_files = self.with_those_of_children(open_files)
         held = held_among(tree.root, [*changes, *was_held], open_files or {})
         tree.held = {*held} & {*changes, *was_held}
-        appends = {**self._take_untraced_appends(), **self._files.gate.appends, **held}
+        gate = self._files.gate
+        appends = {**self._take_untraced_appends(), **gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
         # The client commits what calls write from the top of the tree; a step's layer has the client's names.
         layout = Layout() if self._files.header.is_live and not is_step else self._files.header.layout
         writes = Writes(tree, target, appends if is_in_place else None, layout)
         try:
             writes.gather(changes, [outward] if outward else [])
-            for name in self._files.gate.claims & changes.keys():
-                writes.originals.setdefault(layout.result_name(name), Original(b"", 0, CLAIMED))
+            for name, is_exclusive in gate.claims.items():
+                # An empty file that anyone may open is there for `flock`.
+                if (status := changes.get(name)) and (is_exclusive or status.st_size):
+                    writes.originals.setdefault(layout.result_name(name), Original(b"", 0, CLAIMED))
+            for name in gate.updates & writes.originals.keys():
+                original = writes.originals[name]
+                if original.change == REPLACED and original.mtime_ns:  # a folder has no time
+                    writes.originals[name] = original._replace(change=UPDATED)
         finally:
             tree.adopt({name: status for name, status in changes.items() if name in tree.held})
             tree.held = kept
             if not goes_on:
                 tree.restore(changes)
-            self._files.gate.appends.clear()
-            self._files.gate.claims.clear()
+            gate.forget_task()
         still_open = {self._files.header.layout.own_name(name): held[name] for name in kept}
         return Gathered(writes.originals, writes.warnings, writes.unrelocated, writes.notes, still_open)
 
