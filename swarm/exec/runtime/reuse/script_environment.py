@@ -76,6 +76,25 @@ def forget_versions() -> None:
     """Look at the installed packages again when a version is next needed."""
     module_version.cache_clear()
     _versions.cache_clear()
+    _modules_of.cache_clear()
+
+
+def read_distributions() -> None:
+    """Read ahead which modules the installed packages have. A template ends when those change."""
+    if CATALOG_VARIABLE not in os.environ:  # else few scripts ask
+        for name, (version, folder) in installed_folders(sys.path).items():
+            _modules_of(name, version, folder)
+
+
+@functools.cache
+def _modules_of(name: str, version: str, folder: Path) -> dict[str, str]:
+    """Return the version for each top-level module of a distribution."""
+    one = Installed(name, version, folder)
+    # What is built from a folder changes without its version.
+    sources = re.findall(r"(?m)^\w.*\.py,.*$", one.record) if one.text("direct_url.json") else []
+    content = digest_of(ascii(sorted(sources)).encode()).hex() if sources else ""
+    modules = {*re.findall(r"(?m)^(\w+)[/.]", one.record), *one.text("top_level.txt").split()}
+    return dict.fromkeys(modules, version + content)
 
 
 @functools.cache
@@ -89,12 +108,8 @@ def _versions() -> dict[str, str | None]:
     """Return those of the top-level modules that are installed, or that arrive when they are imported."""
     owners: dict[str, dict[str, str]] = {}
     for name, (version, folder) in installed_folders(sys.path).items():
-        one = Installed(name, version, folder)
-        # What is built from a folder changes without its version.
-        sources = re.findall(r"(?m)^\w.*\.py,.*$", one.record) if one.text("direct_url.json") else []
-        content = digest_of(ascii(sorted(sources)).encode()).hex() if sources else ""
-        for module in {*re.findall(r"(?m)^(\w+)[/.]", one.record), *one.text("top_level.txt").split()}:
-            owners.setdefault(module, {})[name] = version + content
+        for module, exact in _modules_of(name, version, folder).items():
+            owners.setdefault(module, {})[name] = exact
     with contextlib.suppress(FileNotFoundError):  # the node has all that the client has
         settings, texts = read_marshalled(sys.prefix, SETTINGS), read_marshalled(sys.prefix, METADATA)
         for module, names in settings["pending"].items():

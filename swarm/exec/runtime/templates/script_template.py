@@ -52,9 +52,7 @@ class ScriptTemplate(Template):
             hook.ask = self._fetch
         main = vars(sys.modules["__main__"])
         main["__file__"] = self._settings.script
-        atexit.register(
-            gc.unfreeze
-        )  # else the script's variables would never be freed, nor its files flushed
+        atexit.register(_thaw)  # which runs after the handlers of the script
         _show_command_line(["swarm-template"])
         gc.freeze()  # the checks look at the objects that are not frozen
         if not (given := self._serve()):
@@ -69,6 +67,8 @@ class ScriptTemplate(Template):
 
     def _after_imports(self) -> None:
         LOCAL_MODULES.look()
+        if reuse := sys.modules.get("swarm.exec.runtime.reuse.script_environment"):
+            reuse.read_distributions()
         opens.filter_code(frozenset(opens.TREE_ACTIONS + opens.VIEW_ACTIONS), True)
 
     def _lookups(self) -> Lookups:
@@ -133,6 +133,13 @@ def serve(text: str) -> None:
     prefix = sys.prefix if _finder("ImportHook") else ""
     settings = Settings((), tuple(private), path, prefix, script=sys.argv[0])
     ScriptTemplate(settings, socket.socket(fileno=int(requests)), status).serve()
+
+
+def _thaw() -> None:
+    """Let Python's end free all. The script's variables are in a frozen dictionary, and may be open files."""
+    gc.collect()  # in place of Python's first collection, which would go through all packages
+    gc.disable()
+    gc.unfreeze()
 
 
 def _finder(kind: str) -> Any:
