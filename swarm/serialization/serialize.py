@@ -209,7 +209,7 @@ def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
     if type(value) in _SCALARS:
         return [pickle.dumps(value, PROTOCOL)], ENCODING_PICKLE, ""
     buffers = Buffers()
-    data, python = _dump(value, what, buffers)
+    data, python = _dump_tables(value, buffers) or _dump(value, what, buffers)
     if buffers.views:
         return buffers.pieces(data), ENCODING_BUFFERS, python
     return [data], ENCODING_PICKLE, python
@@ -262,11 +262,13 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
 
 
-def stable_digest(value: object, input_of: InputOf, by_use: bool = False) -> bytes:
+def stable_digest(
+    value: object, input_of: InputOf, by_use: bool = False, named: dict[str, object] | None = None
+) -> bytes:
     """Return a digest of a value that is equal in any Python, folder and hash seed; b"" if it has none.
 
     It covers what would travel with the value. A reference counts by what `input_of` returns for it. For
-    `by_use`, see `Fingerprints`.
+    `by_use` and `named`, see `Fingerprints`.
     """
     from swarm.serialization.caching.stable_digests import NO_ROOT, WITH_MODULES, Fingerprints  # slow
 
@@ -279,8 +281,21 @@ def stable_digest(value: object, input_of: InputOf, by_use: bool = False) -> byt
 
     root = "".join(_own_folder).rstrip("/") or NO_ROOT
     try:
-        return Fingerprints(root, WITH_MODULES, reduce, across_edits=True, by_use=by_use).of(value)
+        return Fingerprints(root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named).of(
+            value
+        )
     except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
+        return b""
+
+
+def digest_by_name(value: object) -> bytes:
+    """Return a digest of a value in which functions and classes count by their names; b"" if it has none."""
+    from swarm.serialization.caching.stable_digests import BY_NAME, NO_ROOT, Fingerprints  # slow
+
+    root = "".join(_own_folder).rstrip("/") or NO_ROOT
+    try:
+        return Fingerprints(root, BY_NAME, _reducer.get(), across_edits=True, by_use=True).of(value)
+    except Exception:  # as above
         return b""
 
 
@@ -363,12 +378,29 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
         raise SerializationError(explain(value, what, _dump_any)) from error
 
 
+def _dump_tables(value: object, buffers: Buffers) -> tuple[bytes, str] | None:
+    """Return the same bytes for equal data frames; None for any other value."""
+    if pandas := sys.modules.get("pandas"):
+        from swarm.serialization.caching.tables import is_of_tables
+
+        with contextlib.suppress(Exception):  # such as a label that refers to itself
+            if is_of_tables(value, pandas):
+                return _dump_by_value(value, no_input, buffers, has_memo=False)
+        buffers.views.clear()
+    return None
+
+
 def _dump_by_value(
-    value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartOf = None
+    value: object,
+    input_of: InputOf,
+    buffers: Buffers | None = None,
+    parts: PartOf = None,
+    has_memo: bool = True,
 ) -> tuple[bytes, str]:
     """Return the bytes, and the Pythons that can load them."""
     file = io.BytesIO()
     pickler = _by_value_pickler(file, input_of, buffers, parts)
+    pickler.fast = not has_memo
     pickler.dump(value)
     return with_needs(file.getvalue(), pickler.needs), pickler.python
 

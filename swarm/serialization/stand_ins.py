@@ -31,6 +31,12 @@ ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 """The types whose objects never change and refer to no others."""
 
 
+class Called(typing.NamedTuple):
+    """In a value that is digested, a function that is only called, so that its docstring does not count."""
+
+    function: object
+
+
 class StandIn:
     """Is loaded as what a function returns; that is called once, however often this is in a pickle."""
 

@@ -78,6 +78,8 @@ REUSE: Final = "reuse"
 """In the meta of part 0 of a script, or of a graph with identities: see `swarm.client.reuse`."""
 SAMPLE: Final = "sample"
 """Likewise, of such a graph, a few of its keys; see `swarm.client.reuse.earlier_runs`."""
+KEY_PARTS: Final = "key_parts"
+"""Likewise its `TaskKeys.parts`."""
 RECORD: Final = "record"
 """In a program's payload: its last output says what it has used (`swarm.workspace.steps.task_record`).
 It is the last key, so a leader need not decode the payload."""

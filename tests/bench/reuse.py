@@ -1,18 +1,21 @@
 """What a graph costs when all of it is reused, and which tasks run again after three everyday edits.
 
 On two nodes, a graph of 10,000 empty tasks is submitted with and without `--reuse` in turn. Exits with 1 if
-the reused one takes over 1.5 times as long. Arguments: the number of tasks, and of rounds.
+the reused one takes over 0.7 times as many CPU seconds. Arguments: the number of tasks, and of rounds.
 """
 
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import statistics
 import sys
-import time
 from collections import Counter
+from pathlib import Path
 
+from swarm.exec.isolation.usage import children_of
+from swarm.home.directory import running_pid
 from tests.bench.submitted_graph import SCRIPT
 from tests.mesh_processes import Host, agreed_leader, finished, wait_for
 
@@ -59,6 +62,18 @@ EDITS = {
 """For each, a graph in which `EDIT` is 0 and then 1, and its two answers."""
 
 
+def cpu_s(host: Host) -> float:
+    """Return the CPU seconds of the processes that have ended, and of the nodes with their descendants."""
+    ticks = 0
+    waiting = [running_pid(node.home) for node in host.nodes]
+    for pid in waiting:
+        with contextlib.suppress(OSError):
+            ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]))
+            waiting += children_of(pid)
+    times = os.times()
+    return ticks / os.sysconf("SC_CLK_TCK") + times.children_user + times.children_system
+
+
 def main(task_count: int = 10_000, rounds: int = 3) -> bool:
     """Print the figures, and return whether the rerun is too slow."""
     with contextlib.closing(Host()) as host:
@@ -85,14 +100,14 @@ def main(task_count: int = 10_000, rounds: int = 3) -> bool:
         seconds: dict[bool, list[float]] = {False: [], True: []}
         for _ in range(rounds):
             for is_reused, times in seconds.items():
-                began = time.monotonic()
+                began = cpu_s(host)
                 options = ["--reuse"] if is_reused else []
                 err = submit(SCRIPT, f"answer {task_count}", *options, "--", str(task_count))
-                times.append(time.monotonic() - began)
+                times.append(cpu_s(host) - began)
                 assert (f"reused {task_count:,} of" in err) == is_reused, err
     first_s, rerun_s = map(statistics.median, seconds.values())
-    print(f"first run {first_s:.2f} s, rerun {rerun_s:.2f} s: {rerun_s / first_s:.2f} times")
-    return rerun_s > 1.5 * first_s
+    print(f"first run {first_s:.2f} CPU s, rerun {rerun_s:.2f} CPU s: {rerun_s / first_s:.2f} times")
+    return rerun_s > 0.7 * first_s
 
 
 if __name__ == "__main__":

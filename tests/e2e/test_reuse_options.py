@@ -29,7 +29,8 @@ mesh = swarm.connect()
 
 
 def python(project, body, *words):
-    project.write({"main.py": HEAD + textwrap.dedent(body) + "\nmesh.close()\n"})
+    head = f"import helpers{HEAD}" if (project.folder / "helpers.py").exists() else HEAD
+    project.write({"main.py": head + textwrap.dedent(body) + "\nmesh.close()\n"})
     command = [sys.executable, "main.py", *words]
     done = subprocess.run(command, cwd=project.folder, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -169,3 +170,51 @@ def test_submit_and_map_reuse_when_asked(project):
         assert len(large.result()) == 1_000_000
     """
     python(project, body)
+
+
+def test_prose_reruns_nothing_and_a_dry_run_names_what_differs(project):
+    helpers = '''"""Helpers."""
+import os, swarm
+LIMIT = 1
+@swarm.remote
+def limited():
+    """Old."""
+    return LIMIT, os.urandom(6).hex()
+@swarm.remote
+def other(): return 1
+class Box:  # old
+    pass
+'''
+    body = """
+        import dataclasses, inspect, sys
+        @dataclasses.dataclass
+        class Row:
+            size: int
+            def doubled(self): return 2 * self.size  # old
+        def make(): return Row(2)
+        def use(row): return token(row.doubled())
+        def shown():
+            return 1  # old
+        def source(): return getattr(inspect, "get" + "source")(shown)
+        calls = [helpers.limited(), swarm.task(use, swarm.task(make))]
+        run = mesh.run_graph(calls, reuse=True, dry_run="dry" in sys.argv)
+        if "dry" not in sys.argv:
+            print([run.result(call) for call in calls])
+            print(mesh.run_graph(swarm.task(source), reuse=True).result())
+    """
+    project.write({"helpers.py": helpers})
+    first = python(project, body).stdout
+    helpers = helpers.replace("Old", "New").replace("Helpers", "Tools").replace("return 1", "return 2")
+    project.write({"helpers.py": helpers})
+    body = "\n\n" + body.replace("# old", "# new")
+    second = python(project, body)
+    assert second.stdout == first.replace("# old", "# new"), second.stderr
+    project.write({"helpers.py": helpers.replace("LIMIT = 1", "LIMIT = 2")})
+    plan = python(project, body.replace("Row(2)", "Row(3)"), "dry").stdout
+    assert "because the variable 'helpers.LIMIT' has changed:\n  limited()" in plan
+    assert "because the function 'make' has changed:\n  make()" in plan
+    body = "print(mesh.run_graph(swarm.task(token, swarm.task(helpers.Box)), reuse=True).result())"
+    first = python(project, body).stdout
+    project.write({"helpers.py": helpers.replace("LIMIT = 1", "LIMIT=2").replace("# old", "# new")})
+    second = python(project, body)
+    assert second.stdout == first, second.stderr

@@ -88,10 +88,12 @@ def finished_tasks(opened: Session, job: bytes, of_graph: bool = False) -> Itera
     """Yield those of one job with their indexes; with `of_graph`, also those whose results were not kept."""
     page: dict[str, Any] = {"next": 0}
     record_in = functools.cache(task_record_untrusted)  # the calls of one executor often have the same
+    environment = b""
     while "next" in page:
-        question = {"job": job, "first": page["next"], "records": True, "graph": of_graph}
+        question = {"job": job, "first": page["next"], "records": True, "graph": of_graph, "brief": True}
         page = opened.call("again", question, ASK_TIMEOUT_S)
-        for task, is_lost, number, data, payload, environment, inputs, *more in page.get("records", ()):
+        for task, is_lost, number, data, payload, changed, inputs, *more in page.get("records", ()):
+            environment = environment if changed is None else changed
             key, name, made = more[:3] or (b"", "", [])
             record, given, outputs = None, outputs_untrusted(inputs), outputs_untrusted(made)
             packed = outputs[0].record if outputs else b""

@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
+from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.task_records import FinishedTask, finished_tasks
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
-from swarm.wire.job_part import REUSE, SAMPLE
+from swarm.wire.job_part import KEY_PARTS, REUSE, SAMPLE, TASKS_MAX
 from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
@@ -74,13 +75,13 @@ class EarlierRuns:
 
     Attributes:
         by_key: the runs that were read, those of the latest submission first.
-        names: of those runs.
+        names: of those runs, each with the latest job that has it.
         has_layers: whether some of them have written files.
     """
 
     def __init__(self, submissions: list[Submission], taken: set[bytes]) -> None:
         self.by_key: Final = defaultdict[bytes, list[Run]](list)
-        self.names: Final = set[str]()
+        self.names: Final[dict[str, str]] = {}
         self.taken: Final = taken
         self.is_empty: Final = not submissions
         self._unread = submissions
@@ -136,10 +137,18 @@ class EarlierRuns:
                 graph[task.key[:LABEL_SIZE]] = task
                 run = Run(task, graph, submission.is_own, row.get(REUSE, {}), submission.is_retried)
                 self.by_key[task.key].append(run)
-                self.names.add(task.name)
+                self.names.setdefault(task.name, row["job"])
                 self.has_layers |= has_step_outputs(task.outputs)
             count += len(graph)
         return count
+
+
+def key_parts_of(session: Session, job: str) -> dict[str, bytes]:
+    """Return the `TaskKeys.parts` of a job; raises SwarmError if the mesh is out of reach."""
+    with contextlib.suppress(Refused):  # it has just expired
+        question = {"job": parse_short(job, JOB_ID_SIZE), "first": TASKS_MAX, "records": True}
+        return dict(session.call("again", question, ASK_TIMEOUT_S).get(KEY_PARTS, {}))
+    return {}
 
 
 def _shortened(key: bytes) -> str:

@@ -17,6 +17,7 @@ from types import ModuleType
 from typing import Final, final
 
 from swarm.serialization.by_value import ByValuePickler
+from swarm.serialization.caching.stable_digests import DOCSTRINGS, READABLE
 from swarm.serialization.imports import Imports, own_variables
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import GRAPH, SENT, SentModules, Variable, late_variable, with_variables
@@ -29,9 +30,10 @@ VARIABLES: Final = ""
 
 @final
 class GraphPickling:
-    """The `ReusableGraph` of one job."""
+    """The `ReusableGraph` of one job; for the argument, see `READABLE`."""
 
-    def __init__(self) -> None:
+    def __init__(self, readable: int = DOCSTRINGS) -> None:
+        self._readable = readable
         self._variables_in = functools.cache(_late_variables)
 
     @functools.cached_property
@@ -46,9 +48,11 @@ class GraphPickling:
     def active(self) -> Iterator[None]:
         """Pickle and digest for this graph inside the block."""
         token = GRAPH.set(self)
+        readable = READABLE.set(self._readable)
         try:
             yield
         finally:
+            READABLE.reset(readable)
             GRAPH.reset(token)
 
     def digest_of_class(self, kind: type) -> str:
@@ -74,7 +78,7 @@ class GraphPickling:
 def _digest_of_variables() -> str:
     """Return a digest of the variables of the project's modules."""
     variables = [
-        (name, stable_digest(vars(owner)[name], no_input))
+        (name, stable_digest(vars(owner)[name], no_input, True))
         for module in loaded_modules()
         for owner, name in own_variables(sys.modules[module])
     ]

@@ -30,11 +30,11 @@ from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.program_end import fail_at_exit
 from swarm.client.reuse.cached_results import CachedResults
-from swarm.client.reuse.earlier_runs import EarlierRuns, Submission, sample_of
+from swarm.client.reuse.earlier_runs import EarlierRuns, Submission, key_parts_of, sample_of
 from swarm.client.reuse.expected_items import ExpectedGraph, latest_splits
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
-from swarm.client.reuse.module_sources import digest_of_skeletons
+from swarm.client.reuse.module_sources import read_sources
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.reuse.reports import print_plan, reuse_line
@@ -45,10 +45,9 @@ from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.packages.platforms import installed_folders
-from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import digest_of
-from swarm.wire.job_part import NOT_REUSED, REUSE, SAMPLE
+from swarm.wire.job_part import KEY_PARTS, NOT_REUSED, REUSE, SAMPLE
 from swarm.wire.levels import LEVEL_0_10
 from swarm.workspace.project import Workspace
 
@@ -153,7 +152,7 @@ class GraphReuse:
         self._is_asked = is_asked or self._request is not None
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
         job.builder.keys = TaskKeys(job.builder, is_graph=True)
-        pickling = GraphPickling()
+        pickling = GraphPickling(read_sources(_SCRIPT).readable)
         job.meta[REUSE] = pickling.digests  # which grow while the graph is built
         self.pickling = pickling.active()
         if not script:
@@ -174,14 +173,15 @@ class GraphReuse:
         job = self._job
         forced = self._forced()
         if job.builder.signer is None:  # a signature covers the tasks' environments
-            skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
+            modules = read_sources(_SCRIPT).digests  # building may have imported modules
             name = str(_SCRIPT).removeprefix(f"{script_folder()}/") if self._parent else _SCRIPT.name
             packages = module_version(ANY_MODULE) if self._parent else _digest_of_installed()
-            variable = f"{packages} {self._parent}:{skeletons} {name}"
+            variable = f"{packages} {self._parent}:{modules} {name}"
             job.builder.describe_client(functools.partial(_with_records, variable))
         assert job.builder.keys is not None, "the constructor has given it keys"
         keys = job.builder.keys
         job.meta[SAMPLE] = sample_of(keys.of_runs)
+        job.meta[KEY_PARTS] = keys.parts
         may_look = self._is_asked or keys.has_reusable
         with _lock:
             earlier = self._earlier_runs(may_look)
@@ -266,13 +266,13 @@ class GraphReuse:
         specs = builder.pending_specs()
         earlier.read_for(self._mesh, keys.of_runs)
         expected = ExpectedGraph(specs, keys.by_task, latest_splits(specs, keys.by_task, earlier))
-        while other := expected.corrected(plan := self._match(expected, earlier, forced)):
+        while other := expected.corrected(plan := self._match(expected, earlier, forced, keys)):
             expected = other
         for root, payload in expected.roots().items():
             builder.templates[root].payload = payload
         return expected, plan
 
-    def _match(self, expected: ExpectedGraph, earlier: EarlierRuns, forced: set[int]) -> Plan:
+    def _match(self, expected: ExpectedGraph, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> Plan:
         mesh, job = self._mesh, self._job
         own_keys = expected.own_keys()
         earlier.read_for(mesh, own_keys)
@@ -281,7 +281,14 @@ class GraphReuse:
         wanted = [at for at, task in enumerate(expected.templates) if job.table.is_wanted(task)]
         forced = {at for at, task in enumerate(expected.templates) if task in forced}
         may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10
-        graph = Graph(expected.specs, expected.keys, wanted, forced, may_lack_layers, self._is_asked)
+        parts_of = functools.cache(functools.partial(key_parts_of, mesh))
+
+        def difference(key: bytes, earlier_job: str) -> str:
+            return keys.difference(key, parts_of(earlier_job))
+
+        graph = Graph(
+            expected.specs, expected.keys, wanted, forced, may_lack_layers, self._is_asked, difference
+        )
         return Plan(graph, earlier, check)
 
     def _say_outcome(self, _cancel: bool) -> None:

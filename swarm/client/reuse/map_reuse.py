@@ -168,7 +168,7 @@ class MapReuse:
         earlier = EarlierRuns([], set())
         for key, run in self._finished.items():
             earlier.by_key[key].append(Run(run.task, {}, False, {}))
-            earlier.names.add(run.results[0].name)
+            earlier.names[run.results[0].name] = ""
         keys = [self._keys.get(index, b"") for index in range(len(self._specs))]
         # The results of a task that another one needs would have to be in the new job.
         needed = {source for spec in self._specs for source in spec.inputs[::2]}

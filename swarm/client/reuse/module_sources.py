@@ -10,24 +10,97 @@ from __future__ import annotations
 
 import ast
 import functools
+import re
+import sys
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
+from swarm.serialization.caching.function_syntax import mentioned_by
+from swarm.serialization.caching.stable_digests import ALL_TEXT, DOCSTRINGS, NO_PROSE
+from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.facts import digest_of
 
 _LITERALS: Final = (ast.Constant, ast.Tuple, ast.List, ast.Set, ast.Dict, ast.UnaryOp, ast.unaryop, ast.Load)
+_NAMING: Final = (ast.Name, ast.Attribute, ast.Constant, ast.alias, ast.Import, ast.ImportFrom)
+_REMOTE: Final = r"swarm\.remote(\([^()]*\))?"
+
+
+_WITHOUT_DOCSTRINGS: Final = (
+    sys.stdlib_module_names
+    - {"cmd", "doctest", "importlib", "inspect", "pkgutil", "pydoc", "runpy", "unittest", "xmlrpc"}
+    | {"joblib", "matplotlib", "networkx", "numpy", "pandas", "PIL", "polars", "pyarrow", "scipy", "sklearn"}
+    | {"swarm", "tqdm"}
+)
+"""Libraries that make no result of the docstring of a function or class that they are given."""
+_TO_DOCSTRINGS: Final = (
+    "__dict__",
+    "__import__",
+    "attrgetter",
+    "co_consts",
+    "dir",
+    "getattr",
+    "help",
+    "vars",
+)
+
+
+class Sources(NamedTuple):
+    """What the text of a program and its modules tells.
+
+    Attributes:
+        digests: of the modules' skeletons and of all their statements, with a colon between; "" if a task
+            may use any part of their files.
+        readable: the value of `swarm.serialization.caching.stable_digests.READABLE` for it and its libraries.
+    """
+
+    digests: str = ""
+    readable: int = DOCSTRINGS
+
+
+def read_sources(script: Path) -> Sources:
+    """Return those of a script and the modules that it has loaded, as they are now."""
+    modules = loaded_modules()
+    try:
+        files = [(path, path.read_bytes()) for path in (*modules.values(), script) if path.is_file()]
+        cells = str(vars(sys.modules["__main__"]).get("_ih"))  # of a notebook
+        if "getsource" in cells or any([b"getsource" in text for _, text in files]):
+            return Sources(readable=ALL_TEXT)
+        return _sources_of(tuple(files), tuple(modules), script)
+    except (OSError, SyntaxError, ValueError):
+        return Sources()
 
 
 @functools.lru_cache(1)
-def digest_of_skeletons(sources: tuple[Path, ...], script: Path) -> str:
-    """Return a digest of the skeletons of some modules; "" if a task may use any of their definitions."""
-    try:
-        trees = {path: ast.parse(path.read_bytes()) for path in (*sources, script) if path.is_file()}
-    except (OSError, SyntaxError, ValueError):
-        return ""
-    if any([_reflects(node) for tree in trees.values() for node in ast.walk(tree)]):
-        return ""
-    statements = [(path, node) for path, tree in trees.items() if path != script for node in tree.body]
+def _sources_of(files: tuple[tuple[Path, bytes], ...], modules: tuple[str, ...], script: Path) -> Sources:
+    trees = {path: ast.parse(text) for path, text in files}
+    nodes = [node for tree in trees.values() for node in ast.walk(tree) if isinstance(node, _NAMING)]
+    if any(map(_reflects, nodes)):
+        return Sources()
+    known = _WITHOUT_DOCSTRINGS | {name.partition(".")[0] for name in modules}
+    is_whole = trees.pop(script, None) is not None and "IPython" not in sys.modules  # cells are in no file
+    is_blind = is_whole and all(_ignores_docstrings(node, known) for node in nodes)
+    whole = ascii([(path.name, ast.unparse(tree)) for path, tree in trees.items()])
+    return Sources(
+        f"{_digest_of_skeletons(trees)}:{digest_of(whole.encode()).hex()}",
+        NO_PROSE if is_blind else DOCSTRINGS,
+    )
+
+
+def _ignores_docstrings(node: ast.AST, known: frozenset[str]) -> bool:
+    match node:
+        case ast.Import(names=names):
+            return {alias.name.partition(".")[0] for alias in names} <= known
+        case ast.ImportFrom(module=module):
+            return str(module).partition(".")[0] in known
+        case ast.Name(id="__doc__"):  # the module's own, which counts as a variable
+            return True
+        case _:
+            word = mentioned_by(node)
+            return "__doc__" not in word and word not in _TO_DOCSTRINGS
+
+
+def _digest_of_skeletons(trees: dict[Path, ast.Module]) -> str:
+    statements = [(path, node) for path, tree in trees.items() for node in tree.body]
     definitions: dict[str, list[ast.stmt]] = {}
     skeleton: list[ast.stmt] = []
     for _, statement in statements:
@@ -35,10 +108,10 @@ def digest_of_skeletons(sources: tuple[Path, ...], script: Path) -> str:
         (definitions.setdefault(name, []) if name else skeleton).append(statement)
     for statement in skeleton:  # it grows meanwhile
         for node in ast.walk(statement):
-            skeleton += definitions.pop(_mentioned_by(node), [])
+            skeleton += definitions.pop(mentioned_by(node), [])
     kept = set(skeleton)
     texts = [(path.name, ast.unparse(statement)) for path, statement in statements if statement in kept]
-    return digest_of(ascii([[path.name for path in sources], texts]).encode()).hex()
+    return digest_of(ascii([[path.name for path in trees], texts]).encode()).hex()
 
 
 def _reflects(node: ast.AST) -> bool:
@@ -58,19 +131,12 @@ def _reflects(node: ast.AST) -> bool:
 def _defined_by(statement: ast.stmt) -> str:
     """Return the name that a statement defines without running any code; else ""."""
     match statement:
-        case ast.FunctionDef(name=name, decorator_list=[]) if not name.startswith("__"):
+        case ast.Expr(value=ast.Constant(value=str())):
+            return "__doc__"
+        case ast.FunctionDef(name=name, decorator_list=decorators) if not name.startswith("__"):
             has_call = any([isinstance(node, ast.Call) for node in ast.walk(statement.args)])
-            return "" if has_call else name
+            is_plain = all([re.fullmatch(_REMOTE, ast.unparse(decorator)) for decorator in decorators])
+            return name if is_plain and not has_call else ""
         case ast.Assign(targets=[ast.Name(id=name)]) if not name.startswith("__"):
             return name if all([isinstance(node, _LITERALS) for node in ast.walk(statement.value)]) else ""
     return ""
-
-
-def _mentioned_by(node: ast.AST) -> str:
-    match node:
-        case ast.Name(id=name) | ast.Attribute(attr=name) | ast.Constant(value=str(name)):
-            return name
-        case ast.alias(name=name, asname=str()):
-            return name
-        case _:
-            return ""

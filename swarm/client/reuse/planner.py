@@ -40,6 +40,7 @@ class Graph(NamedTuple):
         forced: those that run in any case, unless an earlier attempt of this script has run them.
         may_lack_layers: whether its leader knows the marks of freed layers.
         is_asked: False if only tasks with the option `reuse` may take the results of other submissions.
+        difference: names what differs between the task with a key and its namesake in a job, if it can.
     """
 
     specs: list[TaskSpec]
@@ -48,6 +49,7 @@ class Graph(NamedTuple):
     forced: Collection[int]
     may_lack_layers: bool = True
     is_asked: bool = True
+    difference: Callable[[bytes, str], str] = lambda _key, _job: ""
 
 
 class Check(Protocol):
@@ -201,8 +203,9 @@ class Plan:
                     self._writers |= 1 << index
                 return
             reasons.append(offer)
-        if spec.name in self._earlier.names:
-            reasons.append("their code, arguments or edges have changed")
+        if not reasons and spec.name in self._earlier.names:
+            part = self._graph.difference(self._graph.keys[index], self._earlier.names[spec.name])
+            reasons.append(f"{part} has changed" if part else "their code, arguments or edges have changed")
         self.reasons[index] = reasons[0] if reasons else ""
         self.open.add(index)
 
@@ -218,6 +221,8 @@ class Plan:
             return change
         record = run.task.record
         assert record is not None, "a run without a record does not count"
+        if not (self._has_layers or record.versions or record.inherited or record.listed):
+            return _Offer(run, inputs_digest)  # it has used no file
         start, wanted = self._check.views_of(record)
         watched = watched_by(record)
         differences = self._index.view_of(watched, start, self._layers[index]).items() ^ wanted.items()

@@ -162,13 +162,14 @@ class RecordCheck:
     ) -> str:
         if not self._identity or workspace_in(environment) != self._identity:
             return "they do not see the script's folder"
-        packages, skeletons = zip(_state_in(earlier), _state_in(environment), strict=True)
+        packages, skeletons, statements = zip(_state_in(earlier), _state_in(environment), strict=True)
         present = Present(packages[0] != packages[1], False, set())
         if why := self._settings.change_of(record, earlier, environment, present):
             return why
         covered = set[str]()  # by the task's key
         has_started_python = record.packages is None
-        if skeletons[0] == skeletons[1] != "" and not (record.loads_code or has_started_python):
+        compared = statements if record.loads_code else skeletons
+        if compared[0] == compared[1] != "" and not has_started_python:
             covered = {
                 file
                 for module, file in record.sources.items()
@@ -204,10 +205,11 @@ def workspace_in(environment: bytes) -> bytes:
 
 
 @functools.lru_cache(16)
-def _state_in(environment: bytes) -> tuple[str, str]:
-    """Return the digests of all packages and of the modules' skeletons, which `GraphReuse` has put there."""
+def _state_in(environment: bytes) -> tuple[str, str, str]:
+    """Return the digest of all packages and the `Sources.digests`, which `GraphReuse` has put there."""
     packages, script, *_ = described(environment).variables.get(RECORDS_VARIABLE, " ").split(" ")
-    return packages, script.partition(":")[2]
+    _, skeletons, statements, *_ = f"{script}::".split(":")
+    return packages, skeletons, statements
 
 
 def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:

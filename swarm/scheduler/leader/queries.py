@@ -98,7 +98,8 @@ def _tell_results(
     if op == "again" and isinstance(only, int) and only in job.tasks:
         return (True, task_with_inputs(job, records, job.tasks[only]))
     if op == "again" and args.get("records") is True:
-        return (True, finished_tasks(job, records, args.get("first"), args.get("graph") is True))
+        is_brief = args.get("brief") is True
+        return (True, finished_tasks(job, records, args.get("first"), args.get("graph") is True, is_brief))
     if op == "results":
         results = {**results_of(job, cursor, args.get("first"), only=only), **about_stdout(job)}
         if args.get("first") == 0 and "level" not in args:  # only here does a client show its age

@@ -32,6 +32,7 @@ from swarm.wire.failed_inputs import digest_of_failure
 from swarm.wire.fan_outs import FAN_OUTS, places_in
 from swarm.wire.job_part import (
     COMMANDS,
+    KEY_PARTS,
     STEPS,
     JobPart,
     TaskOptions,
@@ -292,15 +293,19 @@ def _plan_of(job: Job, may_split: bool, is_first_page: bool) -> _Plan:
     return made
 
 
-def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool = False) -> dict[str, object]:
+def finished_tasks(
+    job: Job, records: JobRecords, first: object, of_graph: bool, is_brief: bool
+) -> dict[str, object]:
     """Return a page of the tasks with results, from task `first` on, for `swarm retry --update`.
 
     ``records`` has [task, whether a result is lost, the output with its record or -1, that record if it is
     small, payload, environment, inputs]; payload and inputs only of programs. ``next`` is the next page.
     With `of_graph` it has all finished tasks with their inputs, followed by their key, name and outputs.
+    If it `is_brief`, None stands for the environment of the row before.
     """
+    environment: bytes | None = None
     rows: list[object] = []
-    answer: dict[str, object] = {"records": rows}
+    answer: dict[str, object] = {"records": rows, KEY_PARTS: job.meta.get(KEY_PARTS, {})}
     size, mark = 0, job.tasks.mark()
     for index in job.tasks.find(
         _FINISHED if of_graph else _RESULTS,
@@ -322,9 +327,10 @@ def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool 
             number,
             outputs[number].data if number >= 0 else None,
             b"",
-            spec.options.environment,
+            None if is_brief and spec.options.environment == environment else spec.options.environment,
             [],
         ]
+        environment = spec.options.environment
         if of_graph:
             facts = records.facts_of(job.job).of_task(index)
             made = [with_data(one, at, facts).to_wire() for at, one in enumerate(outputs)]

@@ -22,22 +22,27 @@ import pickle
 import re
 import sys
 from collections.abc import Callable, Collection, Iterable
+from contextvars import ContextVar
 from types import CodeType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
 from typing import Any, Final, final
 
 from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.caching.bookkeeping import counted_members, counted_state
+from swarm.serialization.caching.function_syntax import syntax_of
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT
 from swarm.serialization.source.sources import piece_of
-from swarm.serialization.stand_ins import ATOMS, MOVED
+from swarm.serialization.stand_ins import ATOMS, MOVED, Called
 
 DIGEST_BYTES: Final = 16
 NO_ROOT: Final = "\0"
 BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
 """How the program's own functions and classes count. The last adds the variables of its own modules."""
+NO_PROSE, DOCSTRINGS, ALL_TEXT = range(3)
+READABLE: Final = ContextVar("readable", default=DOCSTRINGS)
+"""What the program whose graph is built can read of its functions and classes, besides what they do."""
 
 _CACHED: Final = type(functools.cache(len))
 _LARGE: Final = 256
@@ -74,7 +79,9 @@ class Fingerprints:
         reduce: is asked first how to take an object apart.
         across_edits: whether the program's text may differ between the runs. Line numbers then do not count,
             while docstrings, the annotations of classes and the options of dataclasses do.
-        by_use: whether a function that only reads attributes of a module depends on those alone.
+        by_use: whether only that counts which a function can use: the attributes that it reads of a module,
+            and its syntax instead of its text.
+        named: under `by_use`, gets the program's functions, classes and variables, by what people call them.
     """
 
     def __init__(
@@ -84,7 +91,11 @@ class Fingerprints:
         reduce: Callable[[Any], Any] | None = None,
         across_edits: bool = False,
         by_use: bool = False,
+        named: dict[str, object] | None = None,
     ) -> None:
+        self._named = {} if named is None else named
+        self._has_docstrings = not by_use or READABLE.get() != NO_PROSE
+        self._called: dict[int, Called] = {}
         self._by_use = by_use
         self._across_edits = across_edits
         LOCAL_MODULES.names()
@@ -174,12 +185,16 @@ class Fingerprints:
     def _variables(self, module: ModuleType) -> object:
         """Return the variables of a module, None if it counts by its name."""
         if self._depth == WITH_MODULES and _is_own_module(module.__name__):
-            return _counted({name: value for name, value in vars(module).items() if name not in _PLACES})
+            variables = _counted({name: value for name, value in vars(module).items() if name not in _PLACES})
+            return (variables, _words_of(module)) if self._by_use and self._has_docstrings else variables
         is_named = sys.modules.get(module.__name__) is module
         is_copied = not is_named or (self._depth == WITH_GLOBALS and module.__name__ == "__main__")
         return _counted(vars(module)) if is_copied else None
 
     def _reduced(self, item: Any) -> tuple[Any, ...]:
+        if type(item) is Called:
+            is_function = type(item.function) in (FunctionType, _CACHED) and id(item.function) not in MOVED
+            return self._definition(item.function, is_called=True) if is_function else ("any", item.function)
         if (counted := counted_state(item)) is not None:
             return "state", type(item), counted
         if (reduced := self._pickler.reducer_override(item)) is NotImplemented:
@@ -190,7 +205,7 @@ class Fingerprints:
         make, arguments, state, items, pairs, *_ = list[Any](reduced) + [None] * 3
         return "object", make, arguments, state, tuple(items or ()), tuple(pairs or ())
 
-    def _definition(self, item: Any) -> tuple[Any, ...]:
+    def _definition(self, item: Any, is_called: bool = False) -> tuple[Any, ...]:
         label: tuple[str, ...] = "definition", main_as_one(str(item.__module__)), item.__qualname__
         is_own = type(item) is FunctionType and _is_own(item)
         is_given = not is_own and (is_installed(item) or item.__module__ == "builtins")
@@ -202,15 +217,12 @@ class Fingerprints:
                 label += (
                     name_class(item, is_of_script=self._root != NO_ROOT),
                 )  # a result may hold an instance
-            return (
-                label,
-                type(item),
-                item.__bases__,
-                _members(item),
-                *(_declared(item) if self._across_edits else ()),
-            )
+            declared = _declared(item, self._has_docstrings) if self._across_edits else ()
+            parts = (type(item), item.__bases__, _members(item), *declared)
+            self._named[f"the class {_full_name(item)!r}"] = parts
+            return label, *parts
         if type(item) is _CACHED:
-            return label, item.__wrapped__
+            return label, self._as_called(item.__wrapped__) if is_called else item.__wrapped__
         known, used = item.__globals__, {}
         is_of_module = getattr(sys.modules.get(known.get("__name__")), "__dict__", None) is known
         is_of_module |= known.get("__name__") == "__mp_main__"  # a spawned worker's module is a copy of them
@@ -225,21 +237,61 @@ class Fingerprints:
             }
         if self._by_use and is_of_module and _is_sent(known["__name__"]):
             used |= {word: known[word] for word in _words_in(item.__code__, item.__doc__) if word in known}
-        if self._by_use:
-            used = {name: _used_part(item.__code__, name, value) for name, value in used.items()}
         code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
         cells = dict(zip(item.__code__.co_freevars, item.__closure__ or (), strict=True))
+        if self._by_use:
+            return label, *self._used_by(item, code, cells, used, is_called)
         return label, code, item.__defaults__, item.__kwdefaults__, *map(_counted, (vars(item), cells, used))
 
+    def _used_by(
+        self, item: FunctionType, code: object, cells: dict[str, Any], used: dict[str, Any], is_called: bool
+    ) -> tuple[object, ...]:
+        """Return the parts of a function under `by_use`, given its code, closure and globals."""
+        name = _full_name(item)
+        piece = piece_of(item.__code__) if code is item.__code__ else None
+        syntax = syntax_of(piece) if piece and READABLE.get() != ALL_TEXT else None
+        own = (syntax.text if syntax else code, item.__defaults__, item.__kwdefaults__)
+        has_docstring = self._has_docstrings and not is_called
+        docstring = (syntax and syntax.docstring, _words_of(item)) if has_docstring else None
+        if "<lambda>" not in name:
+            self._named[f"the function {name!r}"] = own
+            self._named[f"the docstring of {name!r}"] = (
+                self._named.get(f"the docstring of {name!r}") or docstring
+            )
+        variables: dict[str, object] = {}
+        for variable, value in used.items():
+            variables |= _used_parts(item.__code__, variable, value)
+        module = name.removesuffix(item.__qualname__)
+        for variable, value in variables.items():
+            if not isinstance(value, FunctionType | type):
+                self._named[f"the variable {variable if '.' in variable else module + variable!r}"] = value
+            if syntax and variable.rpartition(".")[2] in syntax.only_called:
+                variables[variable] = self._as_called(value)
+        return *own, docstring, _counted(vars(item)), _counted(cells), sorted(variables.items())
 
-def _used_part(code: CodeType, variable: str, value: object) -> object:
-    """Return the value of a global, or only the attributes that some code reads if it is an own module."""
-    if not isinstance(value, ModuleType) or not _is_own_module(value.__name__):
-        return value
-    names = _attributes_read(code, variable)
-    if not names or not names <= vars(value).keys() - _OF_PYTHON - {*_PLACES}:
-        return value
-    return value.__name__, [(name, vars(value)[name]) for name in sorted(names)]
+    def _as_called(self, function: object) -> Called:
+        """Return the same object each time, so that a recursive function ends."""
+        return self._called.setdefault(id(function), Called(function))
+
+
+def _full_name(item: type | FunctionType) -> str:
+    return f"{main_as_one(str(item.__module__))}.{item.__qualname__}".removeprefix("__main__.")
+
+
+def _words_of(item: object) -> list[str]:
+    """Return the words of a docstring, whose indentation depends on the Python."""
+    return str(item.__doc__).split()
+
+
+def _used_parts(code: CodeType, variable: str, value: object) -> dict[str, object]:
+    """Return a global by its name, or only the attributes that some code reads if it is an own module."""
+    if variable in _OF_PYTHON:
+        return {variable: str(value).split()} if variable == "__doc__" else {}
+    if isinstance(value, ModuleType) and _is_own_module(value.__name__):
+        names = _attributes_read(code, variable)
+        if names and names <= vars(value).keys() - _OF_PYTHON - {*_PLACES}:
+            return {f"{variable}.{name}": vars(value)[name] for name in names}
+    return {variable: value}
 
 
 @functools.lru_cache(1024)
@@ -297,13 +349,13 @@ def _counted(variables: Any) -> tuple[tuple[str, Any], ...]:
     return tuple([(name, variables[name]) for name in sorted(variables.keys() - _OF_PYTHON)])
 
 
-def _declared(kind: Any) -> tuple[object, ...]:
+def _declared(kind: Any, has_docstring: bool) -> tuple[object, ...]:
     """Return what `_members` leaves out, and only an edit can change."""
     options, fields = vars(kind).get("__dataclass_params__"), vars(kind).get("__dataclass_fields__", {})
     text, annotations = vars(kind).get("__doc__"), dict[str, Any]()
     with contextlib.suppress(NameError):  # Python 3.14 evaluates them only now
         annotations = inspect.get_annotations(kind)
-    is_written = isinstance(text, str) and not text.startswith(f"{kind.__name__}(")
+    is_written = has_docstring and isinstance(text, str) and not text.startswith(f"{kind.__name__}(")
     return (
         text.split() if is_written else None,
         # Only words, since the modules of the standard library's types differ between Pythons.

@@ -152,6 +152,12 @@ def python_for(piece: Piece) -> str:
         return python_for_syntax(_as_module(piece.text))
 
 
+def tree_of(piece: Piece) -> FunctionNode:
+    """Return a new syntax tree of a piece."""
+    with _finding:
+        return _function_node(ast.parse(_as_module(piece.text)))
+
+
 def note_piece(code: CodeType, piece: Piece, path: str = "") -> None:
     """Remember the source of a function from elsewhere: for when it is sent on, and for tracebacks.
 

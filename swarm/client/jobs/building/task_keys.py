@@ -15,6 +15,7 @@ from __future__ import annotations
 import functools
 import os
 from collections import Counter
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.specs.options import changed
@@ -27,7 +28,8 @@ from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABL
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import imported
-from swarm.serialization.serialize import Reference, split_folder, stable_digest
+from swarm.serialization.serialize import Reference, digest_by_name, split_folder, stable_digest
+from swarm.serialization.stand_ins import Called
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.wire.fan_outs import TEMPLATE_TAG
@@ -39,6 +41,8 @@ if TYPE_CHECKING:
 BROUGHT: Final = bytes(DIGEST_SIZE)
 """The key of a task that only brings a function, an argument or a package. It counts in its user's key."""
 LABEL_SIZE: Final = DIGEST_SIZE // 2
+_PARTS_MAX: Final = 1000
+_PART_SIZE: Final = 4
 _NAMES_MODULE: Final = imported.__module__.encode()
 """Is in each pickle that has something of the project's modules by its name."""
 _OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE, PROGRAM_VARIABLE)
@@ -55,17 +59,21 @@ class TaskKeys:
         by_task: the key of each task that was added.
         of_runs: in a graph, those of the tasks that run.
         has_reusable: whether the option `reuse` of one of these asks for an earlier result.
+        parts: a digest of each function, class and variable in their keys, to tell the user what differs.
     """
 
     def __init__(self, job: Sources, is_graph: bool) -> None:
         self.by_task: Final[list[bytes]] = []
         self.of_runs: Final[list[bytes]] = []
         self.has_reusable = False
+        self.parts: Final[dict[str, bytes]] = {}
         self._job: Final = job
         self._is_graph: Final = is_graph
         self._settings: Final[list[bytes]] = []  # of a graph: each key, followed by what it leaves out
         self._counts: Final = Counter[bytes]()
-        self._functions: Final[dict[bytes, bytes]] = {}
+        self._functions: Final[dict[bytes, tuple[bytes, list[str]]]] = {}
+        self._names_by_call: Final[dict[bytes, list[str]]] = {}
+        self._names_by_key: Final[dict[bytes, list[str]]] = {}
         self._options: Final[dict[TaskOptions, bytes]] = {}
         self._files: tuple[object, bytes] = (None, b"")
 
@@ -73,15 +81,34 @@ class TaskKeys:
         """Return the digest of a function and its arguments, b"" if they have none."""
         if pickled.key not in self._functions:
             folder = split_folder(pickled.data)[1]
-            digest = stable_digest((function, folder), self._of_reference, self._is_graph)
-            self._functions[pickled.key] = digest or pickled.key + self._of_modules
-        digest = stable_digest(arguments, self._of_reference, self._is_graph)
-        return self._functions[pickled.key] + digest if digest else b""
+            digest, names = self._digest((Called(function) if self._is_graph else function, folder))
+            self._functions[pickled.key] = (digest or pickled.key + self._of_modules, names)
+        of_function, names = self._functions[pickled.key]
+        digest, more = self._digest(arguments)
+        if digest:
+            self._names_by_call[of_function + digest] = [*names, *more] if more else names
+        return of_function + digest if digest else b""
+
+    def _digest(self, value: object) -> tuple[bytes, list[str]]:
+        """Return the digest of a value, and the names of its `parts`."""
+        named: dict[str, object] = {}
+        digest = stable_digest(value, self._of_reference, self._is_graph, named)
+        for name, part in named.items() if self._is_graph else ():
+            if name not in self.parts and len(self.parts) < _PARTS_MAX:
+                self.parts[name] = digest_by_name(part)[:_PART_SIZE]
+        return digest, list(named)
+
+    def difference(self, key: bytes, earlier: Mapping[str, bytes]) -> str:
+        """Return one of a task's `parts` that was different in an earlier job, "" if none is known."""
+        own = self._names_by_key.get(key[LABEL_SIZE:], ())
+        names = [name for name in own if name in earlier and name in self.parts]
+        return next((name for name in names if earlier[name] != self.parts[name]), "")
 
     def of_task(
         self, task: PendingTask, call: bytes, function: Data | None, inputs: Inputs | None, files: bytes
     ) -> bytes:
         """Return the key of the next task, given the results of :meth:`of_call` and :meth:`of_workspace`."""
+        names = self._names_by_call.pop(call, [])
         sources = inputs.sources if inputs else []
         work: object = call or [
             function and function.key,
@@ -105,6 +132,7 @@ class TaskKeys:
         self._settings.append(key + settings)
         if TEMPLATE_TAG not in task.options.tags:
             self.of_runs.append(key)
+        self._names_by_key[key[LABEL_SIZE:]] = names  # a fan-out's items differ only in their labels
         self.has_reusable |= task.options.reuse_s > 0
         return key
 
