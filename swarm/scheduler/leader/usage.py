@@ -23,6 +23,7 @@ from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.messages import AUXILIARY
 from swarm.wire.processes import META_KEY
 from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
 
@@ -159,7 +160,7 @@ def _why_one_node(jobs: list[Job], used: NodeId, is_lone_script: bool, dispatche
 
 
 def _why_left_out(jobs: list[Job], worker: Worker) -> str:
-    for job in jobs:
+    for job in [job for job in jobs if job.meta.get(AUXILIARY) is not True]:  # swarm aims those at nodes
         for options in job.classes:
             if options != _OF_DATA and (why := worker.why_unfit(options)):
                 return why
