@@ -134,7 +134,9 @@ def _add_files(
     Raises:
         UsageError: they would replace those of another command that runs.
     """
+    from swarm.cli.fleet.library_snapshot import library_snapshot
     from swarm.client.specs.sendable import readable
+    from swarm.client.specs.source.source_needs import imports_swarm
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import living
     from swarm.fleet.sent_files import MANIFEST, OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
@@ -147,6 +149,9 @@ def _add_files(
     workspace.scan(command.argv, given["env"])
     named = list(workspace.selection.files)
     selection = workspace.snapshot(MANIFEST)
+    sources = list(workspace.python_sources().values())
+    if namespace == schedules.NAMESPACE and any(map(imports_swarm, sources)):
+        selection.files.update(library_snapshot(sources, map(Path, given["shared"])))
     click.get_current_context().meta["workspace"] = workspace  # that file goes with it
     if selection.files:
         here = readable(str(Path.cwd()))
@@ -167,7 +172,7 @@ def _add_files(
         options.update(environment=selection.environment({"env_vars": variables}), meta=meta)
     for line in workspace.report():
         complain(line)
-    return list(workspace.python_sources().values())
+    return sources
 
 
 def _as_submission(

@@ -27,6 +27,7 @@ from swarm.workspace.folders.library_caches import (
     is_disposable,
     path_in_home,
 )
+from swarm.workspace.paths import LASTING_VARIABLE
 from swarm.workspace.source import LIBRARY_MEMBERS, LIBRARY_PIECE
 
 PLACES: Final = (
@@ -36,7 +37,9 @@ PLACES: Final = (
     *(".config/matplotlib", ".config/fontconfig", ".keras/keras.json", ".astropy/config"),
 )
 """Each is a unit, where ``*`` stands for any name. All fonts together are one more."""
-USERS_LIST: Final = "~/.config/swarm/library-files"
+USERS_LIST: Final = ".config/swarm/library-files"
+IN_SNAPSHOT: Final = ".swarm-libraries"
+"""In a lasting folder, it stands for the home of the user who has added a schedule."""
 PIECE_BYTES: Final = 2 * 1024 * 1024
 
 
@@ -52,7 +55,7 @@ class Member(NamedTuple):
 
 def users_places() -> tuple[str, ...]:
     """Return the further places that the user has listed; raises ConfigError."""
-    file = os.path.expanduser(USERS_LIST)
+    file = _path_of(USERS_LIST)
     lines = read_text(file).splitlines() if os.path.isfile(file) else []
     names = [line.strip().removeprefix("~/").rstrip("/") for line in lines]
     return tuple([name for name in names if name and name[0] != "#"])
@@ -103,7 +106,7 @@ class LibraryFiles:
     def members(self, name: str, home_identity: str) -> list[Member]:
         """Return those of a unit, or a folder above units alone; none if the node is to use its own."""
         places = (*PLACES, *users_places())
-        if is_same(os.path.expanduser("~"), home_identity or "none"):
+        if LASTING_VARIABLE not in os.environ and is_same(os.path.expanduser("~"), home_identity or "none"):
             return []
         if is_above_units(name, places) and _path_of(name).is_dir():
             return [Member(name, stat.S_IFDIR, 0, 0, "")]
@@ -119,6 +122,10 @@ class LibraryFiles:
             members = [member for some in found for member in some]
             return members if any([member.size for member in members]) else []
         return []
+
+    def path_of(self, member: Member) -> Path:
+        """Return where a file is that :meth:`members` has returned."""
+        return self._offered[member.name][0]
 
     def piece(self, name: str, offset: int) -> bytes:
         """Return some content of a member, b"" if it has changed; raises OSError and KeyError."""
@@ -162,4 +169,6 @@ def _is_clutter(name: str) -> bool:
 
 
 def _path_of(name: str) -> Path:
+    if lasting := os.environ.get(LASTING_VARIABLE):
+        return Path(lasting, IN_SNAPSHOT, name)
     return Path(path_in_home(name))
