@@ -6,12 +6,15 @@ names an entry from the project, as ``../Pictures/a.jpg``; a node names it from 
 
 from __future__ import annotations
 
+import os
 import posixpath
 import re
 from typing import Any, Final, NamedTuple
 
 PARENT: Final = "_parent"
 """Stands for ``..`` among the files that a program returns."""
+OPTIONAL: Final = "/././././"
+"""Stands before the name of a file that swarm opens in a traced process, and can do without."""
 FOLDERS_VARIABLE: Final = "SWARM_WORKSPACE_FOLDERS"
 """In a task that sees the client's paths: its folders, as a JSON list."""
 
@@ -77,6 +80,12 @@ def layout_untrusted(fields: Any) -> Layout:
     }:
         raise ValueError("a folder leads out of the tree")
     return layout
+
+
+def optional(path: os.PathLike[str] | str) -> str:
+    """Return a path whose opening raises OSError, and stops no task, if the file was not sent."""
+    folder, name = os.path.split(path)
+    return f"{folder or '.'}{OPTIONAL}{name}"
 
 
 def from_result_name(name: str) -> str:

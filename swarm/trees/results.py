@@ -32,6 +32,7 @@ class ResultWriter:
         keep_after: files that have changed after this `time.time` are neither replaced nor deleted.
         before_change: is called with an existing file that may be about to change.
         sources: what the files come from, in the plural.
+        appends_to_any: whether what a task has appended also goes to another version than the task's.
 
     Attributes:
         faults: by name, why a saved file is not what a local run would have left, with the cure.
@@ -46,7 +47,9 @@ class ResultWriter:
         keep_after: float = float("inf"),
         before_change: Callable[[Path], object] = lambda _path: None,
         sources: str = "tasks",
+        appends_to_any: bool = False,
     ) -> None:
+        self._appends_to_any = appends_to_any
         self._before_change = before_change
         self._keep: Callable[[Path], object] | None = None  # of the commit in progress
         self._linked: set[tuple[int, int, int]] = set()
@@ -246,6 +249,7 @@ class ResultWriter:
         size = target.stat().st_size
         is_first = size == original.size
         is_checked = not original.size or self._extended.get(subject) == version_at(target)
+        is_checked |= self._appends_to_any
         if not is_checked and not ((is_first or self._log.has(subject)) and original.begins(target)):
             return False
         if is_first or not self._log.has(subject, key):

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from swarm.trees.descriptors import read_bytes, reading
+from swarm.trees.layout import optional
 
 _FILES_MAX: Final = 32
 _BYTES_MAX: Final = 64 * 1024
@@ -35,7 +36,7 @@ def script_texts(words: Sequence[str]) -> list[bytes]:
                 if (
                     path.is_file()
                     and 0 < path.stat().st_size <= _BYTES_MAX
-                    and b"\0" not in (text := read_bytes(path))
+                    and b"\0" not in (text := read_bytes(optional(path)))
                 ):
                     texts.append(text)
                     names.extend(_names_in(text))

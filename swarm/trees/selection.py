@@ -21,6 +21,7 @@ from swarm.patterns import local_glob
 from swarm.trees.changes import SELECTION_VARIABLE, Version, version_at
 from swarm.trees.descriptors import read_bytes
 from swarm.trees.ignore_files import is_cache
+from swarm.trees.layout import optional
 from swarm.trees.listed_paths import paths_listed
 from swarm.trees.mentions import Mentions
 from swarm.trees.privacy import composed, is_home
@@ -339,7 +340,7 @@ def _read_script(name: str, mentions: Mentions) -> bool:
         path = Path(name)
         is_system = _SYSTEM.match(name) and not path.suffix
         if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX and not is_system:
-            data = read_bytes(path)
+            data = read_bytes(optional(path))
             if path.suffix.lower() in (".py", ".pyw") or re.match(rb"#!.*python", data):
                 is_here = path.is_relative_to(Path.cwd())
                 mentions.add_python(data, path.relative_to(Path.cwd()).as_posix() if is_here else name)

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
 
-from swarm.trees.layout import FOLDERS_VARIABLE
+from swarm.trees.layout import FOLDERS_VARIABLE, optional
 
 LASTING_VARIABLE: Final = "SWARM_LASTING_FOLDER"
 """Tells the command of a schedule or service its folder, where unsent files look like placeholders."""
@@ -25,8 +25,6 @@ UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 MADE_AS_PARENT: Final = "/.//."
 """Ends the path by which Python tells that `os.makedirs` makes a folder on the way to another."""
-OPTIONAL: Final = "/././././"
-"""Stands before the name of a file that swarm opens in a task's process, and can do without."""
 OWN_USE: Final = 0x53574D31
 """A `dir_fd` that no process has. The kernel ignores it beside an absolute path, and the tracer's filter
 lets such a call pass: so swarm uses its own files without a stop."""
@@ -93,7 +91,7 @@ def is_withheld(path: Path) -> bool:
     """Return whether a file is a placeholder that cannot be filled. Asking does not fail a traced task."""
     try:
         if path.is_file() and not is_filled(path):
-            os.close(os.open(f"{path.parent}{OPTIONAL}{path.name}", os.O_RDONLY))
+            os.close(os.open(optional(path), os.O_RDONLY))
     except OSError:
         return True
     return False

@@ -86,6 +86,49 @@ def test_each_run_is_a_job_that_builds_on_the_last(project, name):
     assert names == {"pyproject.toml", ".gitignore", "docs", "private", "night.py", "out", "lines.txt"}
 
 
+def test_runs_append_to_a_log_that_was_not_sent(project, name):
+    script = """
+import logging, networkx, swarm
+logging.basicConfig(filename="private/a.txt", format=" %(message)s")
+logging.warning("script")
+graph = networkx.DiGraph()
+graph.add_node("note", task=lambda: logging.warning("task"))
+with swarm.connect() as mesh:
+    mesh.run_graph(graph).results()
+"""
+    project.write({**FILES, "night.py": script})
+    project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py")
+    assert printed(project, name, r"the run of \S+ (exited with \d|needs)", 2)[:2] == ["exited with 0"] * 2
+    project.run("results", name)
+    assert re.fullmatch(
+        r"stays at home( script\n task\n){2,}", (project.folder / "private/a.txt").read_text()
+    )
+
+
+def test_runs_have_the_settings_of_libraries_and_the_models_that_are_named(project, name, monkeypatch):
+    script = """
+import os, pathlib, swarm
+def look(model):
+    hub = pathlib.Path.home() / ".cache/huggingface/hub"
+    weights = hub / f"models--{model.replace('/', '--')}/snapshots/main/weights"
+    return weights.read_text(), (pathlib.Path.home() / ".config/matplotlib/matplotlibrc").read_text()
+with swarm.connect() as mesh:
+    print("found", *look("a/used"), *mesh.submit(look, "a/used", tags=["node=pi1"]).result())
+"""
+    home = project.folder.with_name(f"{name}-home")
+    hub = home / ".cache/huggingface/hub"
+    project.write({**FILES, "night.py": script, home / ".config/matplotlib/matplotlibrc": "dpi"})
+    project.write({hub / "models--a--used/blobs/1": "weights", hub / "models--a--other/blobs/2": "other"})
+    (hub / "models--a--used/snapshots/main").mkdir(parents=True)
+    (hub / "models--a--used/snapshots/main/weights").symlink_to("../../blobs/1")
+    with monkeypatch.context() as patch:
+        patch.setenv("HOME", str(home))
+        project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py")
+    assert printed(project, name, r"found .*")[0] == "found weights dpi weights dpi"
+    sent = project.run("run", "--on", "pi0", "--lasting", "--", "find", ".swarm-libraries", "-type", "f").out
+    assert sorted(re.findall(r"\w+$", sent, re.MULTILINE)) == ["matplotlibrc", "weights"]
+
+
 def test_a_script_behind_a_shell_gives_its_graph_the_files_too(project, name):
     project.write(FILES)
     project.run(*ADD, name, "*/2 * * * * *", "--", "sh", "-c", "python night.py docs")

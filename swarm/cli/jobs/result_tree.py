@@ -27,7 +27,7 @@ class ResultTree:
         root: the directory that stands for the folders of all tasks.
         submitted_at: when the job was, as `time.time`.
         before_change: as for `ResultWriter`.
-        mtime: as for `Staged`.
+        mtime: as for `Staged`; only the run of a schedule has one.
 
     Attributes:
         unrelocated: the files that work only on a node.
@@ -51,8 +51,11 @@ class ResultTree:
         self._mtime = mtime
         self._originals = KeptOriginals(root, complain)
         log = Home().saved
+        # The logs of a schedule grow on its node from an empty or older version.
         self._writer_for = functools.cache(
-            lambda top: ResultWriter(top, complain, log, submitted_at, before_change)
+            lambda top: ResultWriter(
+                top, complain, log, submitted_at, before_change, appends_to_any=mtime > 0
+            )
         )
         self._is_users = functools.cache(functools.partial(_contains_any, root))
 

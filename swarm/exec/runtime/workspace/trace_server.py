@@ -23,12 +23,12 @@ from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.workspace.outside_effects import effect_of, uses_only_scratch
 from swarm.exec.runtime.workspace.outside_files import OutsideFiles
+from swarm.trees.layout import OPTIONAL
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import NETWORK, RUN, UNKNOWN, VIEW_ACTIONS, Request
-from swarm.workspace.paths import OPTIONAL
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import MethodCall, receive, send
 from swarm.workspace.tracing.trace import Trace
