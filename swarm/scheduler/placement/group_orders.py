@@ -18,8 +18,6 @@ from swarm.wire.orders import InputRef
 
 DESCRIBED_BYTES_MAX: Final = 1024 * 1024
 """Of the small outputs inside one description; the others go ahead as objects of their own."""
-SAMPLE_MIN: Final = 50
-"""Of a large group, between so many members and twice as many tell how many bytes a node lacks."""
 
 
 def _undescribed(job: Job, task: Task, node: NodeId) -> list[Task]:
@@ -45,6 +43,7 @@ def describe_groups(job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -
         assert group.outputs is not None, "only a group that is done is described"
         most -= len(group.spec.inputs) // 2
         group.copies[node] = {}
+        mark = job.tasks.mark()
         members: list[object] = []
         inputs, room = group.spec.inputs, DESCRIBED_BYTES_MAX
         for position in range(0, len(inputs), 2):
@@ -67,19 +66,24 @@ def describe_groups(job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -
             room -= 0 if data is None else made.size
             ref = InputRef(member.index, output, made.digest, made.size, made.encoding, data, holders)
             members.append(ref.to_wire())
+        job.tasks.repack(mark)  # else one later step would pack the members of all groups
         packed = pack([group.outputs[0].digest, len(group.spec.payload) > 0, members])
         rows.append([job.job, group.index, 0, len(packed), ENCODING_GROUP, packed])
     return rows
 
 
-def missing_group_bytes(job: Job, group: Task, node: NodeId) -> int:
-    """Return how many bytes a node lacks for one reader of a group that is done."""
+def missing_group_bytes(job: Job, group: Task, node: NodeId, reader: Task) -> int:
+    """Return how many bytes a node lacks for one reader of a group that is done.
+
+    If the reader has more members than fit into a step, a sample of them tells.
+    """
     if node in group.copies and not group.spec.payload:
         return 0  # an earlier reader brings the members there
     known = job.groups[group.index]
     if node not in known:
         inputs, total = group.spec.inputs, 0
-        stride = max(len(inputs) // 2 // SAMPLE_MIN, 1)
+        sample_count = max(job.slice_tasks // len(reader.spec.inputs), 1)
+        stride = max(len(inputs) // 2 // sample_count, 1)
         for position in range(0, len(inputs), 2 * stride):
             member, output = job.tasks[inputs[position]], inputs[position + 1]
             if member.outputs is not None and not member.is_at(node, output):

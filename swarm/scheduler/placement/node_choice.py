@@ -261,7 +261,7 @@ def missing_bytes(job: Job, task: Task, node: NodeId) -> int:
         source = job.tasks[inputs[position]]
         output = inputs[position + 1]
         if source.spec.kind == KIND_GROUP:
-            total += missing_group_bytes(job, source, node)
+            total += missing_group_bytes(job, source, node, task)
         elif source.outputs is not None and not source.is_at(node, output):
             if output < len(source.outputs):
                 total += source.outputs[output].size

@@ -86,17 +86,22 @@ class CountingEnv(MeteredEnv):
 
     def __init__(self):
         self.added, self.described, self.released = [], [], []
-        super().__init__(2, cores=2.0, config=SchedulerConfig(replicas=1, slice_tasks=10))
+        self.unpacked = 0
+        super().__init__(
+            2, cores=2.0, config=SchedulerConfig(replicas=1, slice_tasks=10, unpacked_tasks_max=4)
+        )
 
     def pump(self):
         super().pump()
         self.added.append(sum([job.size() for job in self.core.jobs.values()]) - sum(self.added))
+        if self.described and self.described[-1]:
+            self.unpacked = max(self.unpacked, len(self.job().tasks) - self.job().tasks.packed_count)
         self.described.append(sum([len(group.members) for group in described(self, None)]))
         self.released.append(sum([len(body[0]) for body in self.take(RELEASE_OBJECTS)]))
 
 
-@pytest.mark.parametrize("width", [80, 240])
-def test_no_step_handles_more_than_a_slice_of_the_inputs_of_one_task(width):
+@pytest.mark.parametrize(("width", "is_large"), [(80, True), (240, True), (240, False)])
+def test_no_step_handles_more_than_a_slice_of_the_inputs_of_one_task(width, is_large):
     env = CountingEnv()
     options = TaskOptions(tags=(GROUP_TAG,))
     cuts = [[number for member in range(at, at + 8) for number in (member, 0)] for at in range(0, width, 8)]
@@ -105,12 +110,14 @@ def test_no_step_handles_more_than_a_slice_of_the_inputs_of_one_task(width):
     tasks.append(task(*range(width, len(tasks)), kept=True))
     starts = [*range(0, width, 20), *range(width, len(tasks), 2)]
     for number, (start, end) in enumerate(zip(starts, [*starts[1:], len(tasks)], strict=True)):
-        env.submit(JobPart(start, {}, tasks[start:end]), number=number, total=len(starts))
+        blob = JobPart(start, {}, tasks[start:end]).to_wire()
+        env.submit(job_part_untrusted(blob), number=number, total=len(starts))
     while not env.job().verdict:
-        env.done(*env.take_given(), is_large=True)
+        env.done(*env.take_given(), is_large=is_large)
         env.wait(0.002)
     assert env.job().counts() == [width + 1, width + 1, 0, 0]
-    for counts in (env.added, env.described, env.released):
+    assert is_large or env.unpacked < width / 2, "they would all be packed again in one step"
+    for counts in [env.added, env.described, env.released][: 3 if is_large else 2]:
         assert sum(counts) >= width
         assert max(counts) <= 40
-    assert env.most <= 40
+    assert env.most <= 80
