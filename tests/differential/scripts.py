@@ -13,7 +13,7 @@ from collections import defaultdict
 from functools import partial
 from typing import NamedTuple
 
-from tests.differential import file_use
+from tests.differential import file_use, lazy_calls
 
 COUNT = 24
 SETTLED_S = 4.0
@@ -226,6 +226,8 @@ FILE_STYLES = {
     "unread-files": Style(_UNREAD, is_graph=True, has_files=True, main=_UNREAD_MAIN),
     LACKS_EDGE: Style(_UNORDERED, has_files=True),
 }
+STYLES |= {name: Style(code, is_graph=True) for name, code in lazy_calls.PLAIN.items()}
+FILE_STYLES |= {name: Style(code, True, has_files=True) for name, code in lazy_calls.WITH_FILES.items()}
 PLAIN_STYLES = tuple(STYLES)
 STYLES |= FILE_STYLES
 
