@@ -74,6 +74,7 @@ from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConfigError, ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
@@ -172,7 +173,7 @@ class Mesh:
         self._jobs.script = script_job()
         if self._jobs.script:  # before anything is pickled: a map pickles its function before it has a job
             leave_out_folder(script_folder())
-        current.has_connected = True
+        current.own_work.has_connected = True
         self._loop.start()
         open_meshes.append(self)
         if not self.is_private:
@@ -181,7 +182,7 @@ class Mesh:
 
     async def serve(self, task_status: trio.TaskStatus[None]) -> None:
         """Connect, and run the session in the caller's event loop until cancelled; for `swarm.aio`."""
-        self.is_private = current.has_connected = True
+        self.is_private = current.own_work.has_connected = True
         open_meshes.append(self)
         try:
             await self._loop.run(task_status=task_status)
@@ -466,7 +467,8 @@ class Mesh:
             return None
         if not self._jobs.script:  # whose graphs are the same in each attempt
             self.allow_groups(job)
-        if not (is_asked or self._jobs.script or (self.has_folder and not is_in_task())):
+        is_recorded = RECORDS_VARIABLE in os.environ if is_in_task() else self.has_folder
+        if not (is_asked or self._jobs.script or is_recorded):
             return None
         from swarm.client.reuse.graph_reuse import GraphReuse  # only graphs need it
 

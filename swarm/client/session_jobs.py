@@ -36,6 +36,7 @@ from swarm.client.jobs.task_errors import fresh
 from swarm.client.management.destinations import Destination, record_destination
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task
 
@@ -87,6 +88,7 @@ class SessionJobs:
 
     def start_graph(self, job: ClientJob) -> None:
         """Submit a graph, or follow it if it is that of a script's earlier attempt."""
+        current.own_work.graph_count += 1
         if job.builder.is_found():
             self._follow(job)
             return

@@ -285,7 +285,7 @@ class FanOuts:
         if (column, is_behind) not in self._options:
             options = self.templates[column].options
             tolerated = (*options.tolerated, self._wait_of(column)) if is_behind else options.tolerated
-            self._options[column, is_behind] = _without_marks(options, tolerated)
+            self._options[column, is_behind] = without_marks(options, tolerated)
         return self._options[column, is_behind]
 
     def places(self, task_count: int) -> list[object]:
@@ -295,7 +295,7 @@ class FanOuts:
         return [self.first or task_count, self._columns, slots]
 
 
-def _without_marks(options: TaskOptions, tolerated: tuple[int, ...]) -> TaskOptions:
+def without_marks(options: TaskOptions, tolerated: tuple[int, ...]) -> TaskOptions:
     """Return the options of a template as those of its items."""
     fields: list[Any] = options.to_wire()
     fields[4] = [tag for tag in fields[4] if tag not in (TEMPLATE_TAG, IN_TURNS_TAG)]

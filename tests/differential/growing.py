@@ -244,7 +244,8 @@ def try_seed(host, seed, loss_share):
             flush=True,
         )
         if outcome != "right":
-            print(sorted(needless), program, *err.splitlines()[-12:], sep="\n    ", flush=True)
+            told = [line for line in err.splitlines() if not ("RUN" in line or "swarm: tasks" in line)]
+            print(sorted(needless), program, *told[-12:], sep="\n    ", flush=True)
         yield outcome
     shutil.rmtree(local)
 

@@ -72,6 +72,8 @@ def test_items_are_named_tasks_and_a_plain_edge_collects_them(mesh):
     assert job.results(60) == {"step0": [14, 14, 14], "all": ["14", "14", "14"]}
     items = [name for name, row in rows_of(mesh, job.id).items() if row.get("fan_out") == "step1"]
     assert items == ["step1[Oslo]", "step1[Rome]", "step1[Oslo #2]"]
+    run("job", job.id, "--graph", "graph.svg")
+    assert "step1 (3)" in Path("graph.svg").read_text()
 
 
 @pytest.mark.parametrize(
@@ -173,6 +175,7 @@ def test_commands_give_and_take_items():
         {"id": "show", "command": "echo {#} $(cat {})", "for_files": "*.up", "needs": ["upper"]},
     ]
     Path("flow.json").write_text(json.dumps({"tasks": steps}))
+    assert "the job is valid" in run("submit", "--dry-run", "flow.json").stdout
     assert run("submit", "flow.json").stdout == "1 A C\n2 B\n"
     assert sorted(map(str, Path().iterdir())) == ["a c.txt", "a c.up", "b.txt", "b.up", "flow.json"]
 
@@ -252,3 +255,54 @@ def test_the_example_fits_only_a_new_city():
     lines = first.stdout.splitlines()
     assert second.stdout.splitlines() == [lines[0], "Lima: +1.00 degrees in ten years", *lines[1:]]
     assert re.findall(r"fitting (\d+)", second.stderr) == ["2"]
+
+
+INNER = """
+import networkx, os, swarm, sys
+from pathlib import Path
+def fit(name):
+    print("RUN fit", name, file=sys.stderr)
+    Path(name + ".out").write_text("made")
+    return Path(name).read_text() + str(os.path.exists(name + ".flag"))
+def parent(names):
+    print("RUN parent", file=sys.stderr)
+    inner = networkx.DiGraph()
+    inner.add_nodes_from([(name, {"task": swarm.task(fit, name)}) for name in names])
+    with swarm.connect() as mesh:
+        return sorted(mesh.run_graph(inner).results().values())
+graph = networkx.DiGraph()
+graph.add_node("parent", task=swarm.task(parent, ["a", "b"]))
+with swarm.connect() as mesh:
+    print(*mesh.run_graph(graph, reuse=True, rerun=sys.argv[1:]).result())
+"""
+
+
+@pytest.mark.parametrize(
+    "words", [["-m", "swarm", "submit", "dag.py", "--"], ["dag.py"]], ids=["submit", "python"]
+)
+def test_the_graph_of_a_task_is_reused_task_by_task(words):
+    def check(printed, ran, *arguments):
+        done = subprocess.run(
+            [sys.executable, *words, *arguments], capture_output=True, text=True, check=False
+        )
+        assert done.stdout == f"{printed}\n", done.stderr
+        top = [row for row in run("jobs", "--json") if row["job"] not in seen]
+        seen.update([row["job"] for row in top])
+        shown = [run("logs", row["job"]) for row in top if "parent" not in row]
+        logs = "".join([log.stdout + log.stderr for log in shown])
+        assert sorted(re.findall(r"RUN (.*)", logs)) == ran, done.stderr
+
+    seen = {row["job"] for row in run("jobs", "--json")}
+    for name, text in {"dag.py": INNER, "a": "1", "b": "2"}.items():
+        Path(name).write_text(text)
+    check("1False 2False", ["fit a", "fit b", "parent"])
+    check("1False 2False", [])
+    Path("b").write_text("3")
+    check("1False 3False", ["fit b", "parent"])
+    Path("a.flag").touch()
+    check("1True 3False", ["fit a", "parent"])
+    check("1True 3False", ["fit a", "fit b", "parent"], "parent")
+
+
+def test_a_hundred_thousand_items(mesh):
+    assert mesh.run_graph(chain(lambda: range(100_000), abs)).result(280) == list(range(100_000))

@@ -69,6 +69,7 @@ def dry_run(
 def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     """Return the tasks of a job as the mesh would get them, without the data."""
     from swarm.client.jobs.graphs import new_job
+    from swarm.wire.fan_outs import TEMPLATE_TAG, without_marks
     from swarm.wire.job_part import job_part_untrusted
     from swarm.wire.messages import KIND_DATA
 
@@ -77,10 +78,12 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     )
     job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
+    if job.builder.templates:  # each stands for its items
+        job.builder.change_options(lambda options: without_marks(options, options.tolerated))
     tasks: list[TaskSpec] = []
     while (part := job.builder.take_part()) is not None:
         tasks += [task for task in job_part_untrusted(part.blob).tasks if task.kind != KIND_DATA]
-    return tasks
+    return [task for task in tasks if TEMPLATE_TAG not in task.options.tags]
 
 
 def _fit(options: TaskOptions, nodes: list[dict[str, Any]]) -> tuple[list[str], list[str]]:

@@ -45,12 +45,13 @@ from swarm.core.errors import (
     SwarmError,
 )
 from swarm.core.ids import Address, JobId, NodeId
+from swarm.exec.runtime.current import OF_GRAPHS, current
 from swarm.net.dial import KeyRetired, race
 from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.batches import BATCH_BYTES_MAX
-from swarm.wire.job_part import AVOID, HOME
+from swarm.wire.job_part import ALONE, AVOID, HOME
 from swarm.wire.processes import META_KEY
 
 WELCOME_TIMEOUT_S: Final = 5.0
@@ -276,6 +277,7 @@ class Engine:
             job.fail(self._error)
             return False
         self._jobs[job.job] = job
+        current.own_work.is_unrecorded |= ALONE in job.meta or not (job.is_graph or job.is_quiet())
         if job.meta.get("session") is True:
             self._backlogs[job.job] = Backlog()
             job.builder.hurry = self._hurry
@@ -319,6 +321,7 @@ class Engine:
         """
         if self._error is not None:
             raise self._error.with_traceback(None)
+        current.own_work.is_unrecorded |= op not in OF_GRAPHS
         answered = trio.Event()
         answers: list[object] = []
 

@@ -14,7 +14,8 @@ import trio
 
 from swarm.client.connection.engine import Engine, single_error
 from swarm.core.errors import ConnectionLost, LocalProtocolError
-from swarm.exec.ipc.variables import SESSION_MARK
+from swarm.exec.ipc.variables import SESSION_MARK, TASK_SESSION_MARK
+from swarm.exec.runtime.current import current
 
 T = TypeVar("T")
 
@@ -46,6 +47,8 @@ class SessionLoop:
         def main() -> None:
             if os.environ.get("SWARM_SCRIPT_PARENT") == str(os.getppid()):
                 os.access(SESSION_MARK, os.F_OK)
+            elif current.is_traced:
+                os.access(TASK_SESSION_MARK, os.F_OK)
             try:
                 trio.run(run)
             except BaseException as error:

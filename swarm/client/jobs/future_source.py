@@ -23,6 +23,7 @@ class FutureSource:
         job: the id of the job or actor in the mesh, empty for none.
         counts: of its tasks: (total, done, failed, running).
         can_fetch: whether the mesh keeps large results, so that a future may drop their bytes.
+        is_reusable: whether it is a task's graph that does not keep that task from being reused.
         is_of_calls: whether it is the graph of calls that `submit` or `map` may reuse. Results pass between
             it and other jobs as data.
     """
@@ -31,6 +32,7 @@ class FutureSource:
     counts = (0, 0, 0, 0)
     can_fetch = False
     is_of_calls = False
+    is_reusable = False
 
     def drop(self, future: Any) -> None:
         """Handle the loss of a future; called by the garbage collector, in any thread."""

@@ -76,6 +76,7 @@ class EarlierRuns:
     Attributes:
         by_key: the runs that were read, those of the latest submission first.
         names: of those runs, each with the latest job that has it.
+        retried: the jobs of the submissions that the new one retries.
         has_layers: whether some of them have written files.
     """
 
@@ -84,6 +85,7 @@ class EarlierRuns:
         self.names: Final[dict[str, str]] = {}
         self.taken: Final = taken
         self.is_empty: Final = not submissions
+        self.retried: Final = [row["job"] for one in submissions if one.is_retried for row in one.graphs]
         self._unread = submissions
         self._submitted_at: Final = {
             row["job"]: row.get("submitted_at") for submission in submissions for row in submission.graphs

@@ -34,6 +34,7 @@ from swarm.client.reuse.earlier_runs import EarlierRuns, Submission, key_parts_o
 from swarm.client.reuse.expected_items import ExpectedGraph, latest_splits
 from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
+from swarm.client.reuse.lineage import Lineage, earlier_graphs, inherited_lineage, place_of
 from swarm.client.reuse.module_sources import read_sources
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
@@ -45,6 +46,7 @@ from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.packages.platforms import installed_folders
+from swarm.serialization.caching.stable_digests import ALL_TEXT
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import KEY_PARTS, NOT_REUSED, REUSE, SAMPLE
@@ -102,6 +104,10 @@ class _Script:
             self._earlier[is_asked] = EarlierRuns([*self._submissions, *others], self._taken)
         return self._earlier[is_asked]
 
+    def owner(self) -> tuple[str, str]:
+        """Return the folder from which it was submitted, and by whom."""
+        return self._row.get("folder", ""), self._row.get("submitter", "")
+
     def _refuse_unmatched(self) -> None:
         for pattern in sorted(self.unmatched):
             say(f"swarm: --rerun {pattern!r} has matched no task; `swarm job` lists them\n")
@@ -149,13 +155,19 @@ class GraphReuse:
                 _scripts[script] = _Script(mesh, script)
         self._script = _scripts.get(script)
         self._request = self._script.request if self._script else None
-        self._is_asked = is_asked or self._request is not None
+        self._is_of_task = "caller" in job.meta and RECORDS_VARIABLE in os.environ
+        self._lineage = inherited_lineage(mesh) if self._is_of_task else None
+        self._is_asked = (
+            is_asked or self._request is not None or bool(self._lineage and self._lineage.is_asked)
+        )
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
         job.builder.keys = TaskKeys(job.builder, is_graph=True)
-        pickling = GraphPickling(read_sources(_SCRIPT).readable)
+        pickling = GraphPickling(
+            ALL_TEXT if self._is_of_task else read_sources(_SCRIPT).readable
+        )  # a task lacks the script
         job.meta[REUSE] = pickling.digests  # which grow while the graph is built
         self.pickling = pickling.active()
-        if not script:
+        if not (script or self._is_of_task):
             job.meta.setdefault("origins", [_own_folder()])
             job.builder.environment = _traced(job)
             forget_versions()  # a notebook may have installed packages since its last graph
@@ -173,11 +185,7 @@ class GraphReuse:
         job = self._job
         forced = self._forced()
         if job.builder.signer is None:  # a signature covers the tasks' environments
-            modules = read_sources(_SCRIPT).digests  # building may have imported modules
-            name = str(_SCRIPT).removeprefix(f"{script_folder()}/") if self._parent else _SCRIPT.name
-            packages = module_version(ANY_MODULE) if self._parent else _digest_of_installed()
-            variable = f"{packages} {self._parent}:{modules} {name}"
-            job.builder.describe_client(functools.partial(_with_records, variable))
+            job.builder.describe_client(functools.partial(_with_records, self._records_variable()))
         assert job.builder.keys is not None, "the constructor has given it keys"
         keys = job.builder.keys
         job.meta[SAMPLE] = sample_of(keys.of_runs)
@@ -191,12 +199,38 @@ class GraphReuse:
                     earlier.note_followed(self._mesh, job.job)
                     return
                 _wait_until_still(self._mesh, replaced)
+            self._pass_on_lineage(earlier, forced, keys)
             if may_look or not earlier.is_empty:
                 self._plan(earlier, forced, keys)
         if self._request and self._request.get("is_dry"):
             raise SystemExit
 
+    def _records_variable(self) -> str:
+        if self._is_of_task:  # without skeletons, the files of modules count
+            installed, script, name = os.environ[RECORDS_VARIABLE].split(" ", 2)
+            return f"{installed} {script.partition(':')[0]}: {name}"
+        modules = read_sources(_SCRIPT).digests  # building may have imported modules
+        name = str(_SCRIPT).removeprefix(f"{script_folder()}/") if self._parent else _SCRIPT.name
+        packages = module_version(ANY_MODULE) if self._parent else _digest_of_installed()
+        return f"{packages} {self._parent}:{modules} {name}"
+
+    def _pass_on_lineage(self, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> None:
+        job = self._job
+        job.is_reusable = self._lineage is not None and not (forced or keys.limited)
+        if self._lineage is not None:
+            place = self._lineage.place
+        elif self._script is not None:
+            place = place_of(*self._script.owner(), job.meta.get("session_number"))
+        else:
+            place = place_of(_own_folder(), job.meta["submitter"])
+        if not (job.is_named or (self._is_of_task and self._lineage is None)):
+            job.meta.update(Lineage(place, self._is_asked, earlier.retried, forced | keys.limited).to_meta())
+
     def _earlier_runs(self, is_asked: bool) -> EarlierRuns:
+        if self._is_of_task:
+            return EarlierRuns(
+                earlier_graphs(self._mesh, self._lineage, is_asked) if self._lineage else [], set()
+            )
         if self._script is not None:
             return self._script.earlier_runs(self._mesh, is_asked)
         return EarlierRuns(self._own_submissions(is_asked), set())
@@ -248,6 +282,8 @@ class GraphReuse:
             )
         if not job.is_named:  # which has the same content at each submission
             job.meta[NOT_REUSED] = by_reason
+        if self._is_of_task and not self._is_dry:  # a fan-out may have thousands
+            return
         total = expected.run_count()
         reasons = list(filter(None, plan.reasons.values()))
         line = reuse_line(total - len(plan.open), total, reasons, len(plan.open) - len(plan.reasons))
@@ -277,7 +313,8 @@ class GraphReuse:
         own_keys = expected.own_keys()
         earlier.read_for(mesh, own_keys)
         runs = [run for key in own_keys for run in earlier.untaken(key)]
-        check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
+        script = Path(os.environ[RECORDS_VARIABLE].split(" ", 2)[2]) if self._is_of_task else _SCRIPT
+        check = RecordCheck(mesh, runs, job, script, self._updated)
         wanted = [at for at, task in enumerate(expected.templates) if job.table.is_wanted(task)]
         forced = {at for at, task in enumerate(expected.templates) if task in forced}
         may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10

@@ -18,11 +18,13 @@ from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
+from swarm.client.management.task_records import finished_tasks
 from swarm.client.specs.allowed_misses import allows_missing, may_miss
 from swarm.client.steps.results import LayerFreed, StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, SAVING_MARK, UNCHECKED_VARIABLE
+from swarm.exec.runtime.current import current
 from swarm.home.directory import Home, default_home
 from swarm.trees.layout import from_result_name
 from swarm.trees.originals import UNRELOCATED
@@ -55,6 +57,7 @@ class FileSaver:
         self._job = job.job
         self._news = job.news
         self._is_of_task = "caller" in job.meta
+        self._may_be_reused = self._is_of_task and job.is_reusable
         self._folder = folder
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(self._mesh)
@@ -92,6 +95,10 @@ class FileSaver:
             return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
         if self._is_of_task:
             self._repeat_uses(records or [run for step in steps for run in self._results.records(step)])
+        if self._may_be_reused and state == "done" and not self._saved_tasks:
+            self._pass_records_on()
+            if not any([record.is_reused for record in records]):  # whose files stay if they are there
+                os.access(SAVING_MARK, os.F_OK)
         self._save_new(steps)
         if state and self._faults and not allows_missing():
             cure = f"{ALLOW_MISSING_VARIABLE}=1 accepts the results as they are"
@@ -121,6 +128,14 @@ class FileSaver:
             for folder in record.listed:
                 for pattern in record.wildcards.get(folder, ("*",)):
                     list((self._root / folder).glob(pattern))
+
+    def _pass_records_on(self) -> None:
+        """Let the record of the running task include those of its graph."""
+        tasks = finished_tasks(self._mesh, self._job, of_graph=True)
+        records = {id(task.record): task.record for _, task in tasks}
+        found = [record for record in records.values() if record is not None]
+        if len(found) == len(records):
+            current.own_work.ended.append(found)
 
     def _steps(self, listing: Listing) -> list[Result]:
         return [outputs[-1] for outputs in listing if outputs[-1].step]

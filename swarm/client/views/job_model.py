@@ -168,6 +168,7 @@ class JobModel:
         self._cursor: list[object] = [view, 0, 0]
         self._group_numbers: dict[str, int] = {}
         self._group_of: dict[int, int] = {}
+        self._readers: dict[int, list[int]] = {}  # the groups that need a task which is yet to come
         self._states = b""
         self._indexes: Sequence[int] = ()
         self._run_count = 0
@@ -295,6 +296,9 @@ class JobModel:
             for producer in producers:
                 if producer in group_of:
                     self.edges[group_of[producer], group] += 1
+                elif producer > index:  # an item of a fan-out
+                    self._readers.setdefault(producer, []).append(group)
+            self.edges.update([(group, reader) for reader in self._readers.pop(index, ())])
 
     def _node(self, node: bytes, name: str) -> NodeRuns:
         return self.nodes.setdefault(node, NodeRuns(name))

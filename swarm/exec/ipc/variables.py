@@ -79,3 +79,8 @@ AS_SUBMITTED_VARIABLE: Final = "SWARM_FILES_AS_SUBMITTED"
 SESSION_MARK: Final = "/dev/null/session"
 """The thread that connects a script to its mesh tests this path. A script that starts again finds the tasks
 of its earlier attempts, so the tracer takes those connections for no effect."""
+TASK_SESSION_MARK: Final = "/dev/null/task-session"
+"""Likewise for a function. Its connections are effects, but its record has what it has done through them."""
+SAVING_MARK: Final = "/dev/null/saving"
+"""A thread tests this path before it saves all files of a function's graph, whatever is in their places.
+So the function's record has only the changes of that thread."""

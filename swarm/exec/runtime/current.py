@@ -15,12 +15,41 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.attempt import Attempt
     from swarm.exec.runtime.packages.env_cache import MadeFolders
     from swarm.exec.runtime.teller import Teller
+    from swarm.workspace.steps.task_record import TaskRecord
+
+OF_GRAPHS: Final = frozenset(
+    ["again", "close", "fetched", "job", "jobs", "locate", "logs", "nodes", "offer", "outcomes", "results"]
+)
+"""The questions by which a graph is planned, followed and saved."""
 
 
 class AskNode(Protocol):
     """Sends a frame to the node, and returns the fields of its answer; none if the node is stopping."""
 
     def __call__(self, kind: int, *fields: object) -> list[Any]: ...
+
+
+@final
+class OwnWork:
+    """What a task has done through a mesh. If it has only run graphs, its record includes theirs.
+
+    Attributes:
+        has_connected: whether it has opened a mesh.
+        is_unrecorded: whether it has done anything else there.
+        graph_count: how many graphs it has submitted.
+        ended: for each of those that is done, the different records of its tasks.
+    """
+
+    def __init__(self) -> None:
+        self.has_connected = False
+        self.is_unrecorded = False
+        self.graph_count = 0
+        self.ended: list[list[TaskRecord]] = []
+
+    def lacks_records(self) -> bool:
+        """Return whether it has done something through a mesh that `ended` does not show."""
+        is_incomplete = self.is_unrecorded or len(self.ended) != self.graph_count
+        return is_incomplete or (self.has_connected and not self.graph_count)
 
 
 @final
@@ -38,7 +67,7 @@ class Executor:
         ticket: admits the attempt to its client's desk; b"" if no client waits for it.
         is_retiring: whether it ends after the attempt.
         has_late_source: whether it has fetched a module of an editable install, whose edits no record shows.
-        has_connected: whether the attempt has opened a mesh. No record shows what its own tasks use.
+        own_work: of the attempt, if it leaves a record.
         guest_home: where a function finds the login to the mesh that runs it.
         restarts: how often the standalone process that it runs had started before; 0 after hibernation.
     """
@@ -55,7 +84,7 @@ class Executor:
         self.ticket = b""
         self.is_retiring = False
         self.has_late_source = False
-        self.has_connected = False
+        self.own_work = OwnWork()
         self.guest_home: Path | None = None
         self.restarts = 0
 

@@ -19,7 +19,7 @@ from swarm.wire.messages import ERROR_TASK
 
 def may_expand(job: Job) -> bool:
     """Return whether :func:`expand` has work. The numbers of items depend on all parts."""
-    return len(job.due_roots) > 0 and (job.has_all_parts() or job.is_cancelled)
+    return len(job.due_roots) > 0 and job.has_all_parts()
 
 
 def expand(job: Job, estimates: Estimates) -> list[Completion]:
@@ -33,7 +33,7 @@ def expand(job: Job, estimates: Estimates) -> list[Completion]:
         if root.state == READY and len(added) < room:
             added += _add_items(job, root, len(job.fan_outs.lists[index].labels), estimates)
         if root.state != READY or not job.fan_outs.lacks_items(index):
-            del job.due_roots[index]
+            job.due_roots.pop(index, None)
     return [completion for index in added for completion in job.ahead_of_items.pop(index, [])]
 
 

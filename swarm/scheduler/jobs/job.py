@@ -350,7 +350,7 @@ class Job:
         assert state in TRANSITIONS[before], f"task {task.index} goes from state {before} to {state}"
         task.state = state
         is_group = task.spec.kind == KIND_GROUP
-        if before == READY:
+        if before == READY and not is_group:
             self.ready_count -= 1
             heap = self.ready[task.klass]
             # Stale entries go early, lest one pop skip a million.
@@ -359,10 +359,10 @@ class Job:
         elif before == DONE and not is_group:
             self.done -= 1
         if state == READY:
-            self.ready_count += 1
             if is_group:
                 self._ready_groups.append(task)
             else:
+                self.ready_count += 1
                 heapq.heappush(self.ready[task.klass], self._keys.of(task))
         elif state == DONE and not is_group:
             self.done += 1
@@ -952,6 +952,7 @@ class Job:
     def _cancel_rest(self) -> None:
         """Cancel all that is not final, without unpacking: a million tasks would take longer than a lease."""
         self.tasks.cancel_packed()
+        self.due_roots.clear()
         self.ready = [[] for _ in self.ready]
         for index in self.groups:
             if self.tasks[index].state == DONE:
@@ -1225,7 +1226,7 @@ class Job:
 
     def is_single(self) -> bool:
         """Return whether its last task is all its work, apart from downloads of that task's packages."""
-        return self.work_count == 1 or PAYLOAD_KEY in self.meta
+        return (self.work_count == 1 and not self.fan_outs.templates) or PAYLOAD_KEY in self.meta
 
     def is_map(self) -> bool:
         """Return whether it was submitted as by `swarm map`."""

@@ -20,7 +20,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, REUSE, SAMPLE
+from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, PLACE, REUSE, SAMPLE
 from swarm.wire.messages import AUXILIARY, FAULT, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
@@ -182,6 +182,8 @@ def _add_reuse(row: dict[str, object], job: Job) -> None:
         row[REUSE] = job.meta[REUSE]
     if isinstance(job.meta.get(SAMPLE), str):
         row[SAMPLE] = job.meta[SAMPLE]
+    if isinstance(job.meta.get(PLACE), str):
+        row[PLACE] = job.meta[PLACE]
     origins = job.meta.get("origins")
     if isinstance(origins, list) and origins:
         row["folder"] = origins[0]

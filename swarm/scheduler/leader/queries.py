@@ -19,6 +19,7 @@ from swarm.scheduler.leader.time_left import children_of, whole_outlook
 from swarm.scheduler.leader.timeline import costs_of, history_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
+from swarm.wire.job_part import LINEAGE, PLACE
 from swarm.wire.live import NO_TASK, is_miss
 
 CODE_FAILED = 1
@@ -52,6 +53,7 @@ def answer_question(
         listed, script = [job for job in jobs.values() if job.parts_added or job.meta], args.get("script")
         if isinstance(script, str):
             listed = [job for job in listed if job.meta.get("parent") == script or short(job.job) == script]
+        listed = [job for job in listed if PLACE not in args or job.meta.get(PLACE) == args[PLACE]]
         children = children_of(jobs)
         return (True, [_listed(job, children, records, watches, dispatcher, now) for job in listed])
     if op == "submitted":
@@ -213,6 +215,8 @@ def _tell_tasks(
         return (True, cursor.finish(rows, LIST))
     details = details_of(job, now, names, watches, task, args.get("named"), dispatcher, cursor)
     details = {**details, **row_of(job, records, now), "reason": details["reason"]}
+    if isinstance(task, int) and LINEAGE in job.meta and (key := job.key_of(task)):
+        details[LINEAGE] = [key, job.fan_outs.template_of(task), job.meta[LINEAGE]]
     return (True, cursor.finish(details, "tasks_detail"))
 
 

@@ -13,6 +13,7 @@ decide.
 from __future__ import annotations
 
 import functools
+import math
 import os
 from collections import Counter
 from collections.abc import Mapping
@@ -67,6 +68,7 @@ class TaskKeys:
         self.of_runs: Final[list[bytes]] = []
         self.has_reusable = False
         self.parts: Final[dict[str, bytes]] = {}
+        self._limited: Final = set[bytes]()
         self._job: Final = job
         self._is_graph: Final = is_graph
         self._settings: Final[list[bytes]] = []  # of a graph: each key, followed by what it leaves out
@@ -76,6 +78,15 @@ class TaskKeys:
         self._names_by_key: Final[dict[bytes, list[str]]] = {}
         self._options: Final[dict[TaskOptions, bytes]] = {}
         self._files: tuple[object, bytes] = (None, b"")
+
+    @property
+    def limited(self) -> set[int]:
+        """The tasks whose option `reuse` forbids it, or sets a time."""
+        return (
+            {task for task, key in enumerate(self.by_task) if key in self._limited}
+            if self._limited
+            else set()
+        )
 
     def of_call(self, function: object, pickled: Data, arguments: object) -> bytes:
         """Return the digest of a function and its arguments, b"" if they have none."""
@@ -134,6 +145,8 @@ class TaskKeys:
             self.of_runs.append(key)
         self._names_by_key[key[LABEL_SIZE:]] = names  # a fan-out's items differ only in their labels
         self.has_reusable |= task.options.reuse_s > 0
+        if 0 <= task.options.reuse_s < math.inf:
+            self._limited.add(key)
         return key
 
     def of_workspace(self, version: Manifest, is_step: bool) -> bytes:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import gc
+import itertools
 import linecache
 import operator
 import os
@@ -23,7 +24,7 @@ from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache
-from swarm.exec.runtime.current import current
+from swarm.exec.runtime.current import OwnWork, current
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.listing_order import look_for_module
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
@@ -96,7 +97,7 @@ class CallRecords:
         """Run a task and return its outputs as they travel; the first one has the record."""
         self._attempt = attempt
         self._uses.clear()
-        current.has_connected = False
+        current.own_work = OwnWork()
         try:
             outputs = work()
         finally:
@@ -153,6 +154,9 @@ class CallRecords:
             return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
         has_stored = self._tree.untraced(self._has_stored) or self._was_stored
+        for inner in itertools.chain(*current.own_work.ended):
+            record = _joined(record, _as_part_of(record, inner), may_disagree=True)
+            own = _joined(own, _as_part_of(own, inner), may_disagree=True) if has_stored else own
         if has_imported or not has_stored:
             # The call itself may have read data through Python. The rest are modules and libraries' settings.
             data = set() if is_import else {name for name in direct | indirect if not name.endswith(".py")}
@@ -185,7 +189,7 @@ class CallRecords:
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
         are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files
-        if current.has_connected:
+        if current.own_work.lacks_records():
             own = own._replace(obstacle="they submit tasks")
         elif effect not in ("", USES_NETWORK) or (own.written and are_writes_effects):
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
@@ -320,6 +324,31 @@ def _without(own: TaskRecord, names: set[str]) -> TaskRecord:
         node_files=tuple([file for file in own.node_files if file.name not in names]),
         imported=(),
         loads_code=own.loads_code and MODULES not in names,
+    )
+
+
+def _as_part_of(own: TaskRecord, inner: TaskRecord) -> TaskRecord:
+    """Return what the record of a task in a call's graph adds to the call's own.
+
+    The call has looked again at what that task has found in layers, and has listed its folders.
+    """
+    inherited = {name for name in inner.versions if encoded(name) in inner.inherited}
+    part = _without(inner, inherited)
+    obstacle = inner.obstacle
+    if inner.report or (inner.node != own.node and inner.outside_data()):
+        obstacle = "their tasks change variables, or use the files of another node"
+    return part._replace(
+        node=own.node,
+        obstacle=obstacle,
+        versions=dict.fromkeys(inherited - own.versions.keys(), INHERITED)
+        | {
+            name: version
+            for name, version in part.versions.items()
+            if version != INHERITED or name not in own.versions
+        },
+        listed=part.listed | own.listed,
+        imported=inner.imported,
+        asked=(*own.asked, *inner.asked),
     )
 
 

@@ -7,9 +7,10 @@ import os
 from pathlib import Path
 from typing import Final, final
 
+from swarm.exec.ipc.variables import SAVING_MARK, TASK_SESSION_MARK
 from swarm.exec.runtime.workspace.outside_effects import USES_NETWORK, effect_of, uses_only_scratch
 from swarm.workspace.observer import TaskObserver
-from swarm.workspace.opens import Request
+from swarm.workspace.opens import NETWORK, Request
 
 
 @final
@@ -28,12 +29,15 @@ class CallObserver:
         self._node_home = node_home
         self._effect = ""
         self._uses_network = False
+        self._marks: dict[int, str] = {}  # by thread
         self._temporary: set[str] = set()
         paths.records_all, activity[0] = True, False
 
     def note(self, request: Request | None, is_harmless: bool = False) -> None:
         """Record a system call that is about to go on. A harmless one changes only what is disposable."""
         self.activity[0] = True
+        if request is not None and self._is_of_swarm(request):
+            return
         self.paths.note(request)
         # The executor writes to /proc/self, as for a memory limit.
         if self._effect or is_harmless or (request and request.given.startswith("/proc/self/")):
@@ -43,6 +47,14 @@ class CallObserver:
             self._uses_network = True
         elif effect and not uses_only_scratch(request, self._node_home, self._temporary):
             self._effect = effect
+
+    def _is_of_swarm(self, request: Request) -> bool:
+        """Return whether a call only serves a graph of the task, which has records of its own."""
+        if request.given in (TASK_SESSION_MARK, SAVING_MARK):
+            self._marks[request.pid] = request.given
+            return True
+        mark = self._marks.get(request.pid)
+        return not request.is_change if mark == SAVING_MARK else bool(mark) and request.action == NETWORK
 
     def effect(self) -> str:
         """Return in words how it has first reached beyond that folder; "" if all that is undone."""
