@@ -6,7 +6,7 @@ import contextlib
 import functools
 import re
 import stat
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -19,10 +19,11 @@ _NAMES_MAX: Final = 5000
 _SEARCHED_BYTES_MAX: Final = 1024 * 1024
 _USE: Final = re.compile(rb"""(?:\$[{(]?|\b(?:env|ENV|ENVIRON)[.{])([A-Za-z_]\w*)|["']([A-Za-z_]\w*)["']""")
 """A name after a dollar sign or an object of variables, or alone between quotes."""
+_IMPORT: Final = re.compile(r"^[ \t]*(?:from +([\w.]+) +)?import +([\w., ]+)", re.MULTILINE)
 
 
 def script_texts(words: Sequence[str]) -> list[bytes]:
-    """Return the words, the text files that they name, those that these name, and so on."""
+    """Return the words, the text files that they name, those that these name or import, and so on."""
     texts = [" ".join(words).encode(errors="surrogateescape")]  # the locale's encoding may be ASCII
     names = [*words, *_names_in(texts[0])]
     seen: set[str] = set()
@@ -40,6 +41,7 @@ def script_texts(words: Sequence[str]) -> list[bytes]:
                 ):
                     texts.append(text)
                     names.extend(_names_in(text))
+                    names.extend(_imported_files(path, text) if path.suffix == ".py" else ())
     return texts
 
 
@@ -61,6 +63,15 @@ def _uses_in(path: Path, _version: tuple[int, int]) -> frozenset[str]:
     with reading(path) as file:
         text = file.read(_SEARCHED_BYTES_MAX)
     return frozenset([(bare or quoted).decode() for bare, quoted in _USE.findall(text)])
+
+
+def _imported_files(script: Path, text: bytes) -> Iterator[str]:
+    """Yield where the modules that a script imports would be, beside it or in the current folder."""
+    for package, listed in _IMPORT.findall(text.decode("utf-8-sig", errors="replace")):
+        for name in [package, *[f"{package}.{name}" for name in re.findall(r"[\w.]+", listed)]]:
+            for folder in dict.fromkeys([script.parent, Path()]):
+                place = folder.joinpath(*name.split("."))
+                yield from (f"{place}.py", str(place / "__init__.py"))
 
 
 def _names_in(text: bytes) -> list[str]:
