@@ -93,9 +93,10 @@ def test_a_board_gets_only_its_own_wheel_and_only_once(house):
 def test_the_template_of_a_script_gets_the_packages_that_its_imports_ask_for(house):
     install(house, "inner", (11, 13, 14))
     install(house, "outer", (11, 13, 14), source="inner = __import__('inn' + 'er')")
+    house.write("job.py", "import swarm\nif not swarm:\n    import outer")
+    house.sh("swarm submit job.py")  # whose template imports only the client
     house.write("job.py", "import sys, swarm, outer\nprint('trio' in sys.modules, outer.inner.__name__)")
-    for _ in range(2):
-        assert house.sh("swarm submit job.py")[0] == "True inner\n"
+    assert house.sh("swarm submit job.py")[0] == "True inner\n"
 
 
 def test_a_board_without_a_wheel_is_named_with_the_cure(house):

@@ -77,6 +77,7 @@ class WarmScripts:
         self._registry = Registry(partial(tree.untraced, self._start), count_max=1)
         self._started: list[subprocess.Popen[Any]] = []
         self._arguments: list[str] = []
+        self._has_run = False
 
     def pids(self) -> list[int]:
         """Return the process id of the template, if there is one."""
@@ -126,7 +127,10 @@ class WarmScripts:
             return command
         folders = list(dict.fromkeys([*own, *project_folders()]))
         imports = LeadingImports(loaded=(), folders=folders)
-        imports.read_script(source)
+        # A package that ends the template has those before it imported twice. A single run is spared that.
+        if self._has_run:
+            imports.read_script(source)
+        self._has_run = True
         lasting = {name: value for name, value in variables.items() if name not in _OF_ONE_RUN}
         lasting["PYTHONPATH"] = os.pathsep.join(filter(self._is_of_template, path))
         settings = Settings(tuple(lasting.items()), _OF_ONE_RUN, script=script)
