@@ -250,7 +250,7 @@ def test_a_task_with_very_many_inputs_has_them_in_bounded_groups(mesh, edges, mo
 
 
 @pytest.mark.gate
-def test_a_value_that_a_round_passes_to_every_part_is_sent_twice_and_each_call_has_its_own(mesh, monkeypatch):
+def test_a_value_that_a_round_passes_to_every_part_is_sent_once_and_each_call_has_its_own(mesh, monkeypatch):
     def change(part, shared):
         shared[0] += part
         return shared[0], len(shared)
@@ -262,8 +262,10 @@ def test_a_value_that_a_round_passes_to_every_part_is_sent_twice_and_each_call_h
         "_append",
         lambda job, task, **more: sizes.append(len(task.payload)) or append(job, task, **more),
     )
-    shared = bytearray(b"\0" + os.urandom(2999))
-    with mesh.engine.bunch():
-        calls = [mesh.submit(change, part, shared) for part in parts]
-    assert mesh.gather(calls) == [(number, 3000) for number in range(8)]
-    assert len([size for size in sizes if size >= 3000]) == 2
+    for _ in range(2):  # the first round shows that there are rounds
+        sizes.clear()
+        shared = bytearray(b"\0" + os.urandom(2999))
+        with mesh.engine.bunch():
+            calls = [mesh.submit(change, part, shared) for part in parts]
+        assert mesh.gather(calls) == [(number, 3000) for number in range(8)]
+    assert len([size for size in sizes if size >= 3000]) == 1

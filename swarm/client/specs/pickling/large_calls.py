@@ -18,7 +18,7 @@ from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 _SEPARATE_MIN: Final = 4096
 """An argument of this many pickled bytes becomes an object of its own."""
 _REPEATED_MIN: Final = 2048
-"""The same for one that the call before had too. A journal then holds it once more, and not for each call."""
+"""The same for one that the call before had too. A journal then holds it once, and not for each call."""
 
 
 @final
@@ -27,15 +27,20 @@ class Repeats:
 
     def __init__(self) -> None:
         self._middle = b""
+        self._was_repeated = False
 
     def follows(self, payload: bytes) -> bool:
-        """Take the payload of the next call; return whether it has the middle of the last large one."""
+        """Take the payload of the next call; return whether it or the last large one repeats a middle.
+
+        So the first call of a round counts too, from the second round on.
+        """
         if len(payload) < _REPEATED_MIN:
             return False
         start = len(payload) // 2 - _REPEATED_MIN // 4
-        before = self._middle
+        was_repeated = self._was_repeated
+        self._was_repeated = len(self._middle) > 0 and self._middle in payload
         self._middle = payload[start : start + _REPEATED_MIN // 2]
-        return len(before) > 0 and before in payload
+        return was_repeated or self._was_repeated
 
 
 def dump_arguments(
