@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import io
-import json
 import re
 import signal
 import ssl
@@ -272,22 +271,32 @@ def test_a_script_fails_is_fixed_and_reuses_its_tasks(browser, site, tmp_path):
         expect(page.locator("tbody .badge")).to_have_text(["reused"] * 3)
 
 
+FITS = """
+import networkx, swarm
+graph = networkx.DiGraph()
+graph.add_node("cities", task=lambda: list(range(100)))
+graph.add_node("fit", task=lambda city: 1 / (city - 7), retries=0)
+graph.add_node("report", task=len)
+graph.add_edge("cities", "fit", each=True)
+graph.add_edge("fit", "report", allow_failure=True)
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph).result("report"))
+"""
+
+
 def test_a_fan_out_is_one_box_that_opens(browser, site, tmp_path):
-    steps = [
-        {"id": "fit", "for_each": list(range(100)), "command": "[ {} != 7 ]", "retries": 0},
-        {"id": "report", "allow_failure": ["fit"], "command": "true"},
-    ]
-    (tmp_path / "fits.json").write_text(json.dumps({"tasks": steps}))
-    words = ["-m", "swarm", "submit", "--home", str(site.leader.home.root), "fits.json"]
+    (tmp_path / "fits.py").write_text(FITS)
+    words = ["-m", "swarm", "submit", "--home", str(site.leader.home.root), "fits.py"]
     submit = site.host.spawn("sh", "-c", 'cd "$0" && exec "$@"', str(tmp_path), site.host.python, *words)
     assert finished(submit)[0] == 1
     with opened(browser, f"{site.url}#/jobs") as page:
         page.get_by_role("link", name="fits").click()
-        expect_one_truth(page, site, "failed", done=100, failed=1)
+        expect_one_truth(page, site, "failed", done=103, failed=1)
         follow(page, "Graph")
-        expect(page.locator(".plot .box")).to_have_count(2)
+        boxes = ["cities", "cities (split)", "fit (100)", "fit (with errors)", "report"]
+        expect(page.locator(".plot [data-stage] text")).to_have_text(boxes)
         expect(page.locator(".plot .is-failed.box")).to_have_count(1)
-        page.locator('[data-stage="fit"]').click()
+        page.locator('[data-stage="fit"]').first.click()
         press(page, "failed")
         expect(page.locator("tbody tr")).to_have_text([re.compile(r"^fit\[7\]")])
 

@@ -81,6 +81,8 @@ def graph_svg(model: JobModel, standalone: bool = False) -> str:
 
 def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] | None:
     """Return boxes and edges of single tasks and whole fan-outs, None when there are too many."""
+    import networkx  # slow to load
+
     total = model.task_counts["total"]
     if total > ITEMS_MAX or total > max(TASKS_MAX, len(model.tasks)):  # a session forgets tasks
         return None
@@ -108,9 +110,18 @@ def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] |
         for producer in model.tasks[index].producers
         if box_of.get(producer, box) != box
     }
-    if len(edges) > EDGES_MAX or max(columns_of(list(edges)).values(), default=0) >= COLUMNS_MAX:
+    if len(edges) > EDGES_MAX:
         return None
-    return boxes, edges
+    # The layout needs producers first, and the items of a fan-out are numbered behind their collector.
+    graph = networkx.DiGraph(edges)
+    graph.add_nodes_from(boxes)
+    is_ordered = networkx.is_directed_acyclic_graph(graph)
+    order = networkx.lexicographical_topological_sort(graph) if is_ordered else boxes
+    places = {index: place for place, index in enumerate(order)}
+    edges = {(places[producer], places[user]) for producer, user in edges}
+    if max(columns_of(list(edges)).values(), default=0) >= COLUMNS_MAX:
+        return None
+    return {place: boxes[index] for index, place in places.items()}, edges
 
 
 def _counts_text(counts: dict[str, int]) -> str:
