@@ -128,7 +128,7 @@ def test_a_stored_home_opens_and_finishes(stored):
 
 
 def check_half_finished_work_ends_and_saves_its_files(node):
-    home = node.home.root
+    home, drawn = node.home.root, read(node.host.folder / "facts.json")["halves"]
 
     def saved(name):
         wait_for(lambda: job_named(node, name)["state"] != "running", 120, f"the end of {name}")
@@ -142,6 +142,8 @@ def check_half_finished_work_ends_and_saves_its_files(node):
         files = saved(name)
         tokens = [files.pop(f"{name}.{number}") for number in range(3)]
         assert files == {f"{name}.all": "".join(tokens)}
+        if name == "functions" and sys.version_info[:2] == (3, 11):  # another Python has other code
+            assert sorted(tokens) == drawn[name], "finished tasks do not run again"
 
     expected = {"fan_out.all": "A\nA\nB\nB\nC\nC\n"}
     for letter in "abc":
@@ -180,7 +182,7 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_steps_and_checkpoints_of_scripts(node)
         check_failed_jobs_reuse_their_finished_work(node)
     if release in RELEASES[7:]:
-        check_submitted_graphs_run_again(node)
+        check_submitted_graphs_keep_their_finished_tasks(release, node)
     if release in RELEASES[8:]:
         check_half_finished_work_ends_and_saves_its_files(node)
     check_quorums(node)  # last, since it adds a node
@@ -339,7 +341,7 @@ def check_failed_jobs_reuse_their_finished_work(node):
         assert [(project / name).read_text() for name in names] == [facts["finished"][name] for name in names]
 
 
-def check_submitted_graphs_run_again(node):
+def check_submitted_graphs_keep_their_finished_tasks(release, node):
     home = node.home.root
     drawn = read(node.host.folder / "facts.json")["graphs"]
     waiting = job_named(node, "half_graph")["job"]
@@ -348,4 +350,7 @@ def check_submitted_graphs_run_again(node):
 
     for name, tokens in drawn.items():
         assert len(printed[name].split()) == len(tokens)
-        assert set(printed[name].split()).isdisjoint(tokens), "its release had other keys"
+        if release.name == "0.8.0" or name == "failed_graph":  # 0.8 and new submissions have other keys
+            assert set(printed[name].split()).isdisjoint(tokens)
+        elif sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
+            assert sorted(printed[name].split()) == tokens, f"finished tasks of {name} do not run again"

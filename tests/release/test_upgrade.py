@@ -152,7 +152,7 @@ with swarm.connect() as mesh:
 
 
 @pytest.mark.parametrize("started", ["0", "time.time()"])
-def test_a_script_that_restarts_during_an_upgrade_ends_rightly(host, tmp_path, started):
+def test_a_script_that_restarts_during_an_upgrade_keeps_its_finished_tasks(host, tmp_path, started):
     old = environment_of(LATEST.name, tmp_path)
     words = ["--new"]
     for name in "abc":
@@ -190,4 +190,8 @@ def test_a_script_that_restarts_during_an_upgrade_ends_rightly(host, tmp_path, s
         node.kill()
         node.join()
     assert swarm({}, "attach", job) == f"{sum(range(84))}\n"
-    print(f"{sum(map(len, runs()))} tasks ran for 85")  # keys differ between the releases
+    *earlier, last = runs()
+    print(f"{sum(map(len, runs()))} tasks ran for 85")
+    # An attempt on a node of 0.8.0 takes only an equal graph. The last attempt is on an upgraded one.
+    assert bool(earlier) == (started != "0")
+    assert last.isdisjoint(set().union(*earlier))

@@ -43,10 +43,11 @@ from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
+from swarm.exec.ipc.submitter import inherited_shell
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.packages.platforms import installed_folders
-from swarm.serialization.caching.stable_digests import ALL_TEXT
+from swarm.serialization.caching.stable_digests import ALL_TEXT, AS_STORED
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import KEY_PARTS, NOT_REUSED, REUSE, SAMPLE
@@ -162,9 +163,11 @@ class GraphReuse:
         )
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
         job.builder.keys = TaskKeys(job.builder, is_graph=True)
-        pickling = GraphPickling(
-            ALL_TEXT if self._is_of_task else read_sources(_SCRIPT).readable
-        )  # a task lacks the script
+        if script and not inherited_shell().is_judged:  # 0.9 has submitted it, and it may be starting again
+            readable = AS_STORED
+        else:  # a task lacks the script
+            readable = ALL_TEXT if self._is_of_task else read_sources(_SCRIPT).readable
+        pickling = GraphPickling(readable)
         job.meta[REUSE] = pickling.digests  # which grow while the graph is built
         self.pickling = pickling.active()
         if not (script or self._is_of_task):

@@ -40,9 +40,12 @@ DIGEST_BYTES: Final = 16
 NO_ROOT: Final = "\0"
 BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
 """How the program's own functions and classes count. The last adds the variables of its own modules."""
-NO_PROSE, DOCSTRINGS, ALL_TEXT = range(3)
+NO_PROSE, DOCSTRINGS, ALL_TEXT, AS_STORED = range(4)
 READABLE: Final = ContextVar("readable", default=DOCSTRINGS)
-"""What the program whose graph is built can read of its functions and classes, besides what they do."""
+"""What the program whose graph is built can read of its functions and classes, besides what they do.
+
+`AS_STORED` gives the keys under which 0.9 has stored finished tasks, for the scripts that it has submitted.
+"""
 
 _CACHED: Final = type(functools.cache(len))
 _LARGE: Final = 256
@@ -95,6 +98,7 @@ class Fingerprints:
     ) -> None:
         self._named = {} if named is None else named
         self._has_docstrings = not by_use or READABLE.get() != NO_PROSE
+        self._by_syntax = by_use and READABLE.get() != AS_STORED
         self._called: dict[int, Called] = {}
         self._by_use = by_use
         self._across_edits = across_edits
@@ -186,7 +190,7 @@ class Fingerprints:
         """Return the variables of a module, None if it counts by its name."""
         if self._depth == WITH_MODULES and _is_own_module(module.__name__):
             variables = _counted({name: value for name, value in vars(module).items() if name not in _PLACES})
-            return (variables, _words_of(module)) if self._by_use and self._has_docstrings else variables
+            return (variables, _words_of(module)) if self._by_syntax and self._has_docstrings else variables
         is_named = sys.modules.get(module.__name__) is module
         is_copied = not is_named or (self._depth == WITH_GLOBALS and module.__name__ == "__main__")
         return _counted(vars(module)) if is_copied else None
@@ -239,8 +243,10 @@ class Fingerprints:
             used |= {word: known[word] for word in _words_in(item.__code__, item.__doc__) if word in known}
         code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
         cells = dict(zip(item.__code__.co_freevars, item.__closure__ or (), strict=True))
-        if self._by_use:
+        if self._by_syntax:
             return label, *self._used_by(item, code, cells, used, is_called)
+        if self._by_use:
+            used = {name: _stored_part(item.__code__, name, value) for name, value in used.items()}
         return label, code, item.__defaults__, item.__kwdefaults__, *map(_counted, (vars(item), cells, used))
 
     def _used_by(
@@ -281,6 +287,14 @@ def _full_name(item: type | FunctionType) -> str:
 def _words_of(item: object) -> list[str]:
     """Return the words of a docstring, whose indentation depends on the Python."""
     return str(item.__doc__).split()
+
+
+def _stored_part(code: CodeType, variable: str, value: object) -> object:
+    """Return the `_used_parts` of a global in the form of `AS_STORED`."""
+    parts = _used_parts(code, variable, value)
+    if variable in parts or not isinstance(value, ModuleType):
+        return value
+    return value.__name__, [(name.rpartition(".")[2], parts[name]) for name in sorted(parts)]
 
 
 def _used_parts(code: CodeType, variable: str, value: object) -> dict[str, object]:

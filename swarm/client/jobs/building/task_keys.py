@@ -27,6 +27,7 @@ from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
 from swarm.exec.ipc.time_zones import RULE_VARIABLE
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE, PROGRAM_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
+from swarm.serialization.caching.stable_digests import AS_STORED, READABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import imported
 from swarm.serialization.serialize import Reference, digest_by_name, split_folder, stable_digest
@@ -92,7 +93,8 @@ class TaskKeys:
         """Return the digest of a function and its arguments, b"" if they have none."""
         if pickled.key not in self._functions:
             folder = split_folder(pickled.data)[1]
-            digest, names = self._digest((Called(function) if self._is_graph else function, folder))
+            is_called = self._is_graph and READABLE.get() != AS_STORED
+            digest, names = self._digest((Called(function) if is_called else function, folder))
             self._functions[pickled.key] = (digest or pickled.key + self._of_modules, names)
         of_function, names = self._functions[pickled.key]
         digest, more = self._digest(arguments)
