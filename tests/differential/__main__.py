@@ -85,6 +85,14 @@ def count_regressions(release, outcomes, *settings):
     return count
 
 
+def send_numpy(house):
+    """Have it on the boards before the first program, or that one's search for secrets would take minutes."""
+    script = house.write("with_numpy.py", "import numpy")
+    for board in house:
+        house.sh(f"swarm submit --tag node={board.name} {script.name} || true", seconds=300)
+    script.unlink()
+
+
 def print_reruns(trials):
     """Print after how many edits of a graph an unaffected task has run again; at most a tenth should."""
     edits = [trial for trial in trials if trial.reruns is not None]
@@ -116,6 +124,8 @@ def main():
     trials = []
     with UnlikeHousehold(*settings) as house:
         house.start(laptop_node=True)
+        if "numpy" in packages:
+            send_numpy(house)
         end = time.monotonic() + arguments.seconds
         programs = arguments.programs or itertools.chain.from_iterable(
             programs_of(seed, arguments.scripts, arguments.forms) for seed in itertools.count(arguments.seed)

@@ -45,8 +45,8 @@ class _Holder(Pipe):
             self._pieces.insert(0, piece[size:])
         return piece[:size]
 
-    async def send_all(self, data: bytes) -> None:
-        if data.startswith((b"GET ", b"HEAD ", b"PUT ")):
+    def write(self, data: bytes) -> None:
+        if bytes(data).startswith((b"GET ", b"HEAD ", b"PUT ")):
             super().__init__(self._answers.pop(0) if self._answers else b"")
 
 

@@ -86,8 +86,11 @@ class Pipe:
     async def send_all(self, data: bytes) -> None:
         self.write(data)
 
+    def read(self) -> bytes:
+        return self._pieces.pop(0) if self._pieces else b""
+
     def read_into(self, space: memoryview) -> int:
-        piece = self._pieces.pop(0) if self._pieces else b""
+        piece = self.read()
         if len(piece) > len(space):
             self.start_with(piece[len(space) :])
         space[: len(piece)] = piece[: len(space)]
