@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import graphlib
 from collections import Counter
 from dataclasses import asdict
 from typing import Final, NamedTuple
@@ -81,8 +82,6 @@ def graph_svg(model: JobModel, standalone: bool = False) -> str:
 
 def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] | None:
     """Return boxes and edges of single tasks and whole fan-outs, None when there are too many."""
-    import networkx  # slow to load
-
     total = model.task_counts["total"]
     if total > ITEMS_MAX or total > max(TASKS_MAX, len(model.tasks)):  # a session forgets tasks
         return None
@@ -112,16 +111,22 @@ def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] |
     }
     if len(edges) > EDGES_MAX:
         return None
-    # The layout needs producers first, and the items of a fan-out are numbered behind their collector.
-    graph = networkx.DiGraph(edges)
-    graph.add_nodes_from(boxes)
-    is_ordered = networkx.is_directed_acyclic_graph(graph)
-    order = networkx.lexicographical_topological_sort(graph) if is_ordered else boxes
-    places = {index: place for place, index in enumerate(order)}
+    places = {index: place for place, index in enumerate(_producers_first(list(boxes), edges))}
     edges = {(places[producer], places[user]) for producer, user in edges}
     if max(columns_of(list(edges)).values(), default=0) >= COLUMNS_MAX:
         return None
     return {place: boxes[index] for index, place in places.items()}, edges
+
+
+def _producers_first(boxes: list[int], edges: set[tuple[int, int]]) -> list[int]:
+    """Return the order that the layout needs: the items of a fan-out are numbered behind their collector."""
+    if all([producer < user for producer, user in edges]):
+        return boxes
+    producers = {box: sorted([producer for producer, user in edges if user == box]) for box in boxes}
+    try:
+        return list(graphlib.TopologicalSorter(producers).static_order())
+    except graphlib.CycleError:  # tasks of one box may use those of another in turn
+        return boxes
 
 
 def _counts_text(counts: dict[str, int]) -> str:
