@@ -22,7 +22,8 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.fan_outs import TEMPLATE_TAG
+from swarm.wire.job_part import GROUP_TAG, TaskOptions
 from swarm.wire.messages import AUXILIARY
 from swarm.wire.processes import META_KEY
 from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
@@ -36,6 +37,7 @@ BYTES_PER_CPU_S: Final = 50e6
 TASK_CPU_S: Final = 0.02
 """About what they spend on each command besides."""
 _OF_DATA: Final = TaskOptions()
+_OF_LEADER: Final = frozenset([GROUP_TAG, TEMPLATE_TAG])
 
 
 def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Dispatcher) -> dict[str, object]:
@@ -162,7 +164,8 @@ def _why_one_node(jobs: list[Job], used: NodeId, is_lone_script: bool, dispatche
 def _why_left_out(jobs: list[Job], worker: Worker) -> str:
     for job in [job for job in jobs if job.meta.get(AUXILIARY) is not True]:  # swarm aims those at nodes
         for options in job.classes:
-            if options != _OF_DATA and (why := worker.why_unfit(options)):
+            is_run = options != _OF_DATA and _OF_LEADER.isdisjoint(options.tags)
+            if is_run and (why := worker.why_unfit(options)):
                 return why
         for key, row in job.left_out.items():
             if key[0] == worker.node:

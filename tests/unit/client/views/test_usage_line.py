@@ -6,14 +6,15 @@ from swarm.adapter.progress import usage_line
 from swarm.client.views.usage import job_usage_line
 from swarm.core.ids import short
 from swarm.scheduler.leader.job_rows import row_of
-from swarm.wire.job_part import TaskOptions, TaskSpec
-from swarm.wire.messages import KIND_SCRIPT
+from swarm.wire.job_part import GROUP_TAG, TaskOptions, TaskSpec
+from swarm.wire.messages import KIND_GROUP, KIND_SCRIPT
 from swarm.wire.usage import Commands
 from tests.unit.client.views.test_job_views import end
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, chain, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 SCRIPT = part(TaskSpec(KIND_SCRIPT, "train.py", -1, b"", [], 1, TaskOptions(cpus=0.0), True))
+GROUP = TaskSpec(KIND_GROUP, "group", -1, b"\1", [0, 0], 1, TaskOptions(tags=(GROUP_TAG,)), False)
 
 
 def two_nodes(**facts):
@@ -53,6 +54,7 @@ def test_run_times_are_summed_by_node_and_outlast_the_leader():
         (bag(2), {"held": "on battery"}, "one could not help (on battery)"),
         (bag(2, options=TaskOptions(tags=("camera",))), {}, "no tag camera"),
         (chain(2), {"speed": 0.01}, "sooner"),
+        (part(task(), GROUP, task(1, kept=True)), {"speed": 0.01}, "sooner"),
     ],
 )
 def test_a_single_node_is_explained(work, facts, why):
