@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.jobs.follow import STEP_S, Follower
-from swarm.cli.jobs.terminal import write_stream
+from swarm.cli.jobs.following.follow import STEP_S, Follower
+from swarm.cli.jobs.following.terminal import write_stream
 from swarm.cli.selection import check_selection, choose_nodes, node_options
 from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable

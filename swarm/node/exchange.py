@@ -13,8 +13,8 @@ from swarm.node.claims import Claims
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Submission
+from swarm.scheduler.leader.answers.resubmit import with_data
 from swarm.scheduler.leader.core import Scheduler
-from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows

@@ -29,7 +29,7 @@ from swarm.node.config import NodeConfig
 from swarm.node.election import QUORUM
 from swarm.node.members import PRESENT
 from swarm.scheduler.leader.core import Scheduler
-from swarm.scheduler.leader.subscriptions import shown_state
+from swarm.scheduler.leader.status.subscriptions import shown_state
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.validation.ledger import NodeRecord
 from swarm.wire.levels import LEVEL, LEVEL_FACT, level_of

@@ -17,7 +17,7 @@ from swarm.daemon.gc_tuning import calm_collector
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
-from swarm.scheduler.leader.outcomes import take_success
+from swarm.scheduler.leader.lifecycle.outcomes import take_success
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec

@@ -9,8 +9,8 @@ from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import JobModel
 from swarm.client.views.timeline import timeline_svg
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.leader.queries import answer_question
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.answers.queries import answer_question
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Completion

@@ -7,7 +7,7 @@ import time
 
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.outcomes import take_success
+from swarm.scheduler.leader.lifecycle.outcomes import take_success
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion
 from swarm.wire.levels import LEVEL

@@ -8,7 +8,7 @@ import pytest
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster, simple_cluster
-from swarm.scheduler.leader.subscriptions import details_of
+from swarm.scheduler.leader.status.subscriptions import details_of
 from swarm.wire.job_part import JobPart, TaskOptions
 
 COUNT = 4

@@ -12,7 +12,7 @@ from sims.network import Network, NetworkConfig
 from swarm.core.durability import Durability
 from swarm.core.rng import Rng
 from swarm.exec.runtime.cpu_share import TELL_S
-from swarm.scheduler.leader.usage import usage_of
+from swarm.scheduler.leader.status.usage import usage_of
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA

@@ -21,8 +21,8 @@ from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.leader.outcomes import take_success
-from swarm.scheduler.leader.reports import take_retracted
+from swarm.scheduler.leader.lifecycle.outcomes import take_success
+from swarm.scheduler.leader.lifecycle.reports import take_retracted
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.recovery.early_reports import Pending

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.dashboard.http import HttpError, field, page_of
-from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.saving.delivery import Delivery, default_folder
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.shared import size_text
 from swarm.client.management.queries import asker, job_row, started_jobs, whole_job

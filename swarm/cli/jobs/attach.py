@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import restore_destination
 from swarm.cli.jobs.ending import show_end
-from swarm.cli.jobs.follow import follow_jobs
+from swarm.cli.jobs.following.follow import follow_jobs
+from swarm.cli.jobs.following.status import JobStatus
+from swarm.cli.jobs.following.stdout import ScriptOutput, keeps_stdout
+from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.jobs.save_options import keep_newer_option, save_options
-from swarm.cli.jobs.status import JobStatus
+from swarm.cli.jobs.saving.delivery import Delivery, default_folder
 from swarm.cli.jobs.task_names import TaskNames
-from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
 from swarm.cli.shared import complain, connect, job_argument, json_option, mesh_options
 from swarm.client.management.queries import ENDED, asker, job_details
 from swarm.core.ids import JOB_ID_SIZE, parse_short

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import note_saved, remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
-from swarm.cli.jobs.map_conflicts import report_conflicts
 from swarm.cli.jobs.retrying.submissions import running_update, submission_of
+from swarm.cli.jobs.saving.delivery import Delivery, default_folder
+from swarm.cli.jobs.saving.map_conflicts import report_conflicts
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json

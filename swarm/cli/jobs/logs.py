@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from swarm.cli.jobs.follow import follow_jobs
+from swarm.cli.jobs.following.follow import follow_jobs
+from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX, ended_jobs, living_jobs, only_on
 from swarm.cli.jobs.task_names import TaskNames
-from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import (
     ask,
     complain,

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.jobs.delivery import Delivery
 from swarm.cli.jobs.detached.destinations import note_saved, recorded_destination, restore_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
-from swarm.cli.jobs.map_conflicts import report_conflicts
-from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, save_options
+from swarm.cli.jobs.saving.delivery import Delivery
+from swarm.cli.jobs.saving.map_conflicts import report_conflicts
+from swarm.cli.jobs.saving.result_text import described
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
@@ -213,9 +213,9 @@ def _stream(
     mesh: str,
     as_json: bool,
 ) -> int:
-    from swarm.cli.jobs.ended_tasks import EndedTasks
-    from swarm.cli.jobs.result_handler import ResultHandler
-    from swarm.cli.jobs.result_stream import stream_results
+    from swarm.cli.jobs.saving.ended_tasks import EndedTasks
+    from swarm.cli.jobs.saving.result_handler import ResultHandler
+    from swarm.cli.jobs.saving.result_stream import stream_results
     from swarm.home.directory import Home
 
     if command is not None and not command.strip():

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination, restore_destination
 from swarm.cli.jobs.ending import show_detached, show_end
-from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.following.follow import Follower
+from swarm.cli.jobs.following.status import JobStatus
+from swarm.cli.jobs.following.stdout import ScriptOutput
+from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
 from swarm.cli.jobs.save_options import keep_newer_option, save_options
-from swarm.cli.jobs.status import JobStatus
-from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.jobs.unfinished.stdout import ScriptOutput
+from swarm.cli.jobs.saving.delivery import Delivery, default_folder
 from swarm.cli.shared import (
     Duration,
     complain,

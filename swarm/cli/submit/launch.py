@@ -10,22 +10,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
-from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.detached.schedule_jobs import time_of_run
 from swarm.cli.jobs.ending import show_detached, show_end
-from swarm.cli.jobs.follow import Follower
-from swarm.cli.jobs.repeated_errors import RepeatedErrors
+from swarm.cli.jobs.following.follow import Follower
+from swarm.cli.jobs.following.repeated_errors import RepeatedErrors
+from swarm.cli.jobs.following.status import JobStatus
+from swarm.cli.jobs.following.stdout import ScriptOutput
+from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.jobs.retrying.submissions import (
     Submission,
     current_submission,
     remember_submission,
     running_update,
 )
-from swarm.cli.jobs.status import JobStatus
-from swarm.cli.jobs.terminal import Terminal
+from swarm.cli.jobs.saving.delivery import Delivery, default_folder
 from swarm.cli.jobs.unfinished.failed import save_failed_files
-from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.arguments import JobArguments
 from swarm.cli.submit.options import follow_settings, follow_submitter

@@ -23,7 +23,8 @@ class Destination(NamedTuple):
     Attributes:
         folder: in which it was submitted; `save` and `output` are relative to it.
         is_saved: whether all files of the ended job have been saved there.
-        save, output, is_tree, is_quiet, origins, submitted_at: as for `swarm.cli.jobs.delivery.Delivery`.
+        save, output, is_tree, is_quiet, origins, submitted_at: as for
+            `swarm.cli.jobs.saving.delivery.Delivery`.
     """
 
     folder: str

@@ -29,7 +29,7 @@ VALUE: Final = "value"
 STDOUT: Final = "stdout"
 FILE: Final = "file"
 CREATED: Final = "created"
-"""The roles of `swarm.scheduler.leader.results`."""
+"""The roles of `swarm.scheduler.leader.status.results`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 """A client's model of one job: progress, tasks grouped by name, runs by slot, and the graph.
 
-It is filled page by page from the leader (`swarm.scheduler.leader.timeline`), which sends each task and each
-run once, and one byte for each task at every refresh.
+It is filled page by page from the leader (`swarm.scheduler.leader.answers.timeline`), which sends each task
+and each run once, and one byte for each task at every refresh.
 """
 
 from __future__ import annotations

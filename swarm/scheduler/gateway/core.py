@@ -23,8 +23,8 @@ from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.event_order import LatestNews, has_completions, is_mere_progress
 from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Question, Submission
-from swarm.scheduler.leader.paging import PAGED_OPS
-from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
+from swarm.scheduler.leader.answers.queries import CODE_NO_MESH, CODE_USAGE
+from swarm.scheduler.leader.status.paging import PAGED_OPS
 from swarm.scheduler.records.write_behind import is_plain
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, body_of, list_of, pack, pack_frame, unpack_frame_untrusted

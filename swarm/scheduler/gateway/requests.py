@@ -89,7 +89,7 @@ class Question(Effect):
     """A question of a client; as an effect, one that the node answers itself with `Gateway.answer`.
 
     Attributes:
-        page: the cursor of the page that the leader is asked for (`swarm.scheduler.leader.paging`).
+        page: the cursor of the page that the leader is asked for (`swarm.scheduler.leader.status.paging`).
         gaps: why the answer may be incomplete; see `swarm.home.gaps`.
         key, row_count, rows: where the rows of the pages so far belong, how many they are, and their bytes.
     """

@@ -23,7 +23,7 @@ def stage_name(name: str) -> str:
 
 @final
 class Outlook:
-    """The stages of one job and its time left; `swarm.scheduler.leader.time_left` fills it.
+    """The stages of one job and its time left; `swarm.scheduler.leader.status.time_left` fills it.
 
     Attributes:
         stages, left_s, is_lower_bound: as in `swarm.wire.progress.ProgressReport`.

@@ -15,7 +15,7 @@ from swarm.scheduler.leader.pinned_tasks import PinnedTasks
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.retention.archivist import Archivist
 from swarm.scheduler.leader.retention.log_replicas import LogReplicas
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.stragglers import Stragglers

@@ -33,13 +33,12 @@ from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.compaction import note_brought
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.completions import Completions
 from swarm.scheduler.leader.components import Components
-from swarm.scheduler.leader.intake import Intake, take_intent, take_waiting
-from swarm.scheduler.leader.job_cleanup import tell_end
-from swarm.scheduler.leader.job_ends import JobEnds
-from swarm.scheduler.leader.progress_reports import ProgressReports
-from swarm.scheduler.leader.reports import (
+from swarm.scheduler.leader.lifecycle.completions import Completions
+from swarm.scheduler.leader.lifecycle.intake import Intake, take_intent, take_waiting
+from swarm.scheduler.leader.lifecycle.job_cleanup import tell_end
+from swarm.scheduler.leader.lifecycle.job_ends import JobEnds
+from swarm.scheduler.leader.lifecycle.reports import (
     completions_untrusted,
     take_beside,
     take_cpu_shares,
@@ -47,10 +46,11 @@ from swarm.scheduler.leader.reports import (
     take_release,
     take_retracted,
 )
+from swarm.scheduler.leader.lifecycle.takeover_hooks import TakeoverHooks
 from swarm.scheduler.leader.requests import Requests
 from swarm.scheduler.leader.retention.archive_reader import Request
-from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, has_sizable_results
-from swarm.scheduler.leader.takeover_hooks import TakeoverHooks
+from swarm.scheduler.leader.status.progress_reports import ProgressReports
+from swarm.scheduler.leader.status.subscriptions import SLICE_PAUSE_S, has_sizable_results
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,

@@ -6,10 +6,10 @@ from typing import Final, final
 
 from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.leader.answers.queries import find_job
 from swarm.scheduler.leader.files.attendance import Attendance
 from swarm.scheduler.leader.files.core import Files
 from swarm.scheduler.leader.lost_clients import LostClients
-from swarm.scheduler.leader.queries import find_job
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.recovery.inventory import Found

@@ -25,7 +25,7 @@ from swarm.scheduler.jobs.reruns import (
     may_run_again,
 )
 from swarm.scheduler.jobs.task_states import DONE
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.script_starts import started_attempt

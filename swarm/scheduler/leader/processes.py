@@ -21,7 +21,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NodeId, short
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
-from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job, refused
+from swarm.scheduler.leader.answers.queries import CODE_NO_MESH, CODE_USAGE, find_job, refused
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import RUNS_NOTHING, Worker
 from swarm.wire import processes as words

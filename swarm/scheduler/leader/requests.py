@@ -17,22 +17,22 @@ from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.history import POOL_TIMES_BYTES_MAX
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import attempt_of
-from swarm.scheduler.leader.components import Components
-from swarm.scheduler.leader.explanations import Explainer
-from swarm.scheduler.leader.job_rows import submission_time
-from swarm.scheduler.leader.listings import LISTS
-from swarm.scheduler.leader.queries import (
+from swarm.scheduler.leader.answers.queries import (
     CODE_NO_MESH,
     answer_question,
     find_job,
     refused,
     why_no_task,
 )
+from swarm.scheduler.leader.answers.timeline import held_of, running_of
+from swarm.scheduler.leader.components import Components
+from swarm.scheduler.leader.listings import LISTS
 from swarm.scheduler.leader.retention.archive_reader import Request
+from swarm.scheduler.leader.status.explanations import Explainer
+from swarm.scheduler.leader.status.job_rows import submission_time
+from swarm.scheduler.leader.status.usage import usage_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
-from swarm.scheduler.leader.timeline import held_of, running_of
-from swarm.scheduler.leader.usage import usage_of
 from swarm.scheduler.recovery.script_starts import record_pick_up
 from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.replication.drain import movable_scripts, only_on

@@ -6,8 +6,9 @@ would gain most, as in LATE (Zaharia et al., "Improving MapReduce performance in
 taken to end when expected; one that is overdue, or of which nothing is known, to last as long again.
 
 The two runs are ordinary attempts. The first success wins and the other attempt is cancelled (`Job._win`); a
-failure ends the task only when no other run is under way (`swarm.scheduler.leader.outcomes`); a new leader
-adopts both (`swarm.scheduler.recovery.inventory`) and keeps the winner (`recovery.earlier_winners`).
+failure ends the task only when no other run is under way (`swarm.scheduler.leader.lifecycle.outcomes`);
+a new leader adopts both (`swarm.scheduler.recovery.inventory`) and keeps the winner
+(`recovery.earlier_winners`).
 """
 
 from __future__ import annotations

@@ -16,8 +16,8 @@ import pytest
 from swarm.cli import run as running
 from swarm.cli.doctor.evidence import Evidence
 from swarm.cli.jobs import cancel, listing, logs, results
-from swarm.cli.jobs.follow import OUTPUT_KEYS, Follower, follow_jobs
-from swarm.cli.jobs.result_text import shown
+from swarm.cli.jobs.following.follow import OUTPUT_KEYS, Follower, follow_jobs
+from swarm.cli.jobs.saving.result_text import shown
 from swarm.cli.main import run
 from swarm.cli.node import join
 from swarm.cli.run import EventPrinter, PrefixPrinter, exit_code_of

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarm.cli.jobs.delivery import Delivery
+from swarm.cli.jobs.saving.delivery import Delivery
 from swarm.client.errors import Refused
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 

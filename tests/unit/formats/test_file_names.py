@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from swarm.cli.jobs.result_tree import ResultTree
+from swarm.cli.jobs.saving.result_tree import ResultTree
 from swarm.cli.shared import complain
 from swarm.client.management.result_files import ResultFolder
 from swarm.client.management.results import CREATED, STDOUT, Result

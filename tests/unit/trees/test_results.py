@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.cli.jobs.delivery import Delivery
+from swarm.cli.jobs.saving.delivery import Delivery
 from swarm.client.management.results import CREATED, Result
 from swarm.serialization.folders.directories import pack_directory, write_mapping
 from swarm.trees.originals import (

@@ -16,7 +16,7 @@ from swarm.client.management.destinations import (
 from swarm.core.ids import short
 
 if TYPE_CHECKING:
-    from swarm.cli.jobs.delivery import Delivery
+    from swarm.cli.jobs.saving.delivery import Delivery
 
 
 def remember_destination(job: bytes, delivery: Delivery) -> bool:

@@ -54,7 +54,7 @@ def forget_runs(opened: Mesh, name: str) -> None:
 
 def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
     """Save the files of the runs that have succeeded since the last call, in order; return the exit code."""
-    from swarm.cli.jobs.delivery import Delivery
+    from swarm.cli.jobs.saving.delivery import Delivery
     from swarm.client.management.results import list_results
 
     log = _saved_runs()

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from swarm.cli.jobs.terminal import write_stream
+from swarm.cli.jobs.following.terminal import write_stream
 from swarm.cli.shared import complain
 
 if TYPE_CHECKING:

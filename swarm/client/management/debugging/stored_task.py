@@ -41,7 +41,7 @@ class StoredTask(NamedTuple):
 
 
 class _Source(NamedTuple):
-    """A row of `swarm.scheduler.leader.task_inputs`."""
+    """A row of `swarm.scheduler.leader.answers.task_inputs`."""
 
     task: int
     output: int

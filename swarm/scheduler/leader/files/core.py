@@ -20,13 +20,13 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
+from swarm.scheduler.leader.answers.queries import CODE_USAGE
 from swarm.scheduler.leader.files.absences import OWN_PAST, STOPPED, Absences
 from swarm.scheduler.leader.files.attendance import Attendance
 from swarm.scheduler.leader.files.blocks import LOST, PENDING, SAFE, Blocks
 from swarm.scheduler.leader.files.log import PART_WEIGHT, NameLog, weight_of
 from swarm.scheduler.leader.files.names import Names
 from swarm.scheduler.leader.lost_clients import LostClients
-from swarm.scheduler.leader.queries import CODE_USAGE
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.replication.replicator import Replicator
 from swarm.scheduler.term import Part, Term

@@ -22,7 +22,7 @@ from swarm.scheduler.jobs.expansion import restore_items
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_pages import inline_bytes
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
-from swarm.scheduler.leader.resubmit import with_data
+from swarm.scheduler.leader.answers.resubmit import with_data
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.records.job_log import log_rows
 from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted

@@ -11,10 +11,10 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.job_rows import lasting
-from swarm.scheduler.leader.queries import CODE_NO_MESH, answer_question
+from swarm.scheduler.leader.answers.queries import CODE_NO_MESH, answer_question
 from swarm.scheduler.leader.retention.archive import read_head, read_page
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.status.job_rows import lasting
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import Archived
 from swarm.scheduler.replication.replicator import Owner, Replicator
 from swarm.scheduler.replication.snapshots import has_lost_segments

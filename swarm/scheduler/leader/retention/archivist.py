@@ -18,12 +18,12 @@ from swarm.core.effects import Message, SpillObject
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.background import Background
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, Job
-from swarm.scheduler.leader.job_rows import final_row
-from swarm.scheduler.leader.queries import CODE_FAILED
+from swarm.scheduler.leader.answers.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
 from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.status.job_rows import final_row
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.inventory import Found

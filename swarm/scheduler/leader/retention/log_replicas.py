@@ -7,7 +7,7 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.retention.periods import keep_of
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.status.subscriptions import Watches
 from swarm.scheduler.term import Part, Term
 
 PAUSE_S: Final = 2.0

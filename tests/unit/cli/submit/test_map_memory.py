@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.following.follow import Follower
 from swarm.cli.submit import launch, map_files, map_tasks
 from swarm.cli.submit import map as command
 from swarm.client.jobs.graphs import new_job

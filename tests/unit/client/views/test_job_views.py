@@ -16,9 +16,9 @@ from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, 
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.jobs.task_table import TaskTable
-from swarm.scheduler.leader.queries import answer_question
+from swarm.scheduler.leader.answers.queries import answer_question
+from swarm.scheduler.leader.answers.timeline import TASKS_PAGE
 from swarm.scheduler.leader.retention.archive import pack_archive, read_head
-from swarm.scheduler.leader.timeline import TASKS_PAGE
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import REUSED, Completion, completion_untrusted, digest_of_inputs
 from swarm.wire.messages import ANSWER, COMPLETIONS, FAULT, OBJECT_COPIED

@@ -5,7 +5,7 @@ import pytest
 from swarm.adapter.progress import usage_line
 from swarm.client.views.usage import job_usage_line
 from swarm.core.ids import short
-from swarm.scheduler.leader.job_rows import row_of
+from swarm.scheduler.leader.status.job_rows import row_of
 from swarm.wire.job_part import GROUP_TAG, TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_GROUP, KIND_SCRIPT
 from swarm.wire.usage import Commands

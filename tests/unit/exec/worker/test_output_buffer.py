@@ -5,8 +5,8 @@ from __future__ import annotations
 from swarm.exec.worker.output_buffer import CUT, ROWS_MAX, PrintedRows
 from swarm.exec.worker.output_quota import REFILL_S
 from swarm.exec.worker.states import Run
-from swarm.scheduler.leader.reports import take_output
-from swarm.scheduler.leader.subscriptions import UNKNOWN_LOGS_MAX, Watches
+from swarm.scheduler.leader.lifecycle.reports import take_output
+from swarm.scheduler.leader.status.subscriptions import UNKNOWN_LOGS_MAX, Watches
 from swarm.wire.codec import Body
 from swarm.wire.live import PROGRESS_SIZE_MAX, STREAM_PROGRESS, pack_progress
 from tests.unit.exec.exec_harness import assignment

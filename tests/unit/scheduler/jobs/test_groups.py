@@ -6,7 +6,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import GROUP_TAG, JobPart, TaskOptions, TaskSpec, job_part_untrusted
 from swarm.wire.messages import ENCODING_GROUP, KIND_GROUP, KIND_PROGRAM, OBJECT_GIVE, RELEASE_OBJECTS
 from swarm.wire.orders import GroupDescription
-from tests.unit.scheduler.leader.test_paging import MeteredEnv
+from tests.unit.scheduler.leader.status.test_paging import MeteredEnv
 from tests.unit.scheduler.scheduler_builder import ME, ONE, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 

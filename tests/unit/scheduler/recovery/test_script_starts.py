@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.leader.job_rows import row_of
+from swarm.scheduler.leader.status.job_rows import row_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL, LEVEL_FACT
 from swarm.wire.messages import KIND_SCRIPT

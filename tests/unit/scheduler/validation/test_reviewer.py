@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from swarm.scheduler.leader.usage import usage_of
+from swarm.scheduler.leader.status.usage import usage_of
 from swarm.wire.codec import pack
 from swarm.wire.evidence import UNPACKED, Doubt, Evidence
 from swarm.wire.facts import Completion, Failure

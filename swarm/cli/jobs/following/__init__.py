@@ -1,0 +1,1 @@
+"""Following a running job at the terminal: its progress, and the output of its tasks."""
