@@ -54,9 +54,9 @@ class Reader:
             self.failed.append(line)
 
     def edit(self, name, diff):
-        """Replace the removed lines of a diff by its added ones."""
-        removed = "".join(re.findall(r"^-(.*\n)", diff, re.MULTILINE))
-        added = "".join(re.findall(r"^\+(.*\n)", diff, re.MULTILINE))
+        """Apply a diff of one hunk."""
+        removed = "".join(re.findall(r"^[- ](.*\n)", diff, re.MULTILINE))
+        added = "".join(re.findall(r"^[+ ](.*\n)", diff, re.MULTILINE))
         source = (self.folder / name).read_text()
         assert source.count(removed) == 1
         (self.folder / name).write_text(source.replace(removed, added))
