@@ -358,8 +358,9 @@ def program(
     """Return a run of an external program, to be submitted later or to be a graph's node.
 
     Its result is what it wrote to standard output, as bytes; ``future["name"]`` is the file `outputs`
-    calls so. It runs in an empty directory; an exit code other than 0 fails it. Called with other inputs by
-    name, or another `stdin`, the program that is returned makes another: ``build(source=text)``.
+    calls so. It runs in the workspace, or without one in an empty directory. An exit code other than 0 fails
+    it. Called with other inputs by name, or another `stdin`, the program that is returned makes another:
+    ``build(source=text)``.
 
     Args:
         argv: the program and its arguments; a future or task among them becomes a file's path. A text is
