@@ -15,7 +15,6 @@ from tests.differential import oracle
 from tests.differential.faults import AT_FIRST_BOARD
 from tests.differential.programs import FORMS_SHARE, SCRIPTS_SHARE, parse, programs_of
 from tests.differential.releases import COMMITS, EarlierHousehold, is_regression
-from tests.differential.scripts import has_inner_graph
 from tests.differential.trials import run_all, shrink
 from tests.netns.unlike_household import PACKAGES, UnlikeHousehold
 
@@ -97,14 +96,12 @@ def print_reruns(trials):
     """Print after how many edits of a graph an unaffected task has run again; at most a tenth should."""
     edits = [trial for trial in trials if trial.reruns is not None]
     wasteful = [trial for trial in edits if trial.reruns]
-    plain = [
-        trial for trial in wasteful if not all(has_inner_graph(trial.program, task) for task in trial.reruns)
-    ]
+    share = f"{100 * len(wasteful) / len(edits):.1f} %" if edits else "unknown"
     print(
-        f"an unaffected task ran again after {len(wasteful)} of {len(edits)} edits of graphs without faults;",
-        f"after {len(plain)}, apart from tasks that submit graphs",
+        f"an unaffected task ran again after {len(wasteful)} of {len(edits)} edits of graphs without faults:",
+        f"{share} (at most 10 % is required)",
     )
-    for trial in plain:
+    for trial in wasteful:
         print(f"  tasks {trial.reruns}: {trial.program}")
 
 
