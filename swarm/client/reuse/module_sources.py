@@ -1,9 +1,9 @@
 """Tells which edits of the project's modules can matter only to the tasks whose keys they change.
 
-A key covers the functions and constants that its task reaches. It does not cover what importing a module
-does. That is the module's *skeleton*: all statements except those that only define a plain function or a
-constant, and all definitions which those statements may use. While no skeleton changes, a module's file does
-not count.
+A key covers the functions, classes and constants that its task reaches. It does not cover what importing a
+module does. That is the module's *skeleton*: all statements except those that only define a plain function, a
+plain class or a constant, and all definitions which those statements may use. While no skeleton changes, a
+module's file does not count.
 """
 
 from __future__ import annotations
@@ -105,7 +105,9 @@ def _digest_of_skeletons(trees: dict[Path, ast.Module]) -> str:
     skeleton: list[ast.stmt] = []
     for _, statement in statements:
         name = _defined_by(statement)
-        (definitions.setdefault(name, []) if name else skeleton).append(statement)
+        # Python itself uses a module's `__getattr__`, `__all__` and the like.
+        is_definition = name == "__doc__" or (name and not name.startswith("__"))
+        (definitions.setdefault(name, []) if is_definition else skeleton).append(statement)
     for statement in skeleton:  # it grows meanwhile
         for node in ast.walk(statement):
             skeleton += definitions.pop(mentioned_by(node), [])
@@ -133,10 +135,13 @@ def _defined_by(statement: ast.stmt) -> str:
     match statement:
         case ast.Expr(value=ast.Constant(value=str())):
             return "__doc__"
-        case ast.FunctionDef(name=name, decorator_list=decorators) if not name.startswith("__"):
+        case ast.FunctionDef(name=name, decorator_list=decorators):
             has_call = any([isinstance(node, ast.Call) for node in ast.walk(statement.args)])
             is_plain = all([re.fullmatch(_REMOTE, ast.unparse(decorator)) for decorator in decorators])
             return name if is_plain and not has_call else ""
-        case ast.Assign(targets=[ast.Name(id=name)]) if not name.startswith("__"):
+        case ast.ClassDef(name=name, bases=[], keywords=[], decorator_list=[], body=body):
+            return name if all(map(_defined_by, body)) else ""
+        case ast.Assign(targets=[ast.Name(id=name)]):
             return name if all([isinstance(node, _LITERALS) for node in ast.walk(statement.value)]) else ""
-    return ""
+        case _:
+            return ""
