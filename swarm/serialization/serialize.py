@@ -270,7 +270,7 @@ def stable_digest(
     It covers what would travel with the value. A reference counts by what `input_of` returns for it. For
     `by_use` and `named`, see `Fingerprints`.
     """
-    from swarm.serialization.caching.stable_digests import NO_ROOT, WITH_MODULES, Fingerprints  # slow
+    from swarm.serialization.caching.stable_digests import WITH_MODULES, Fingerprints  # slow
 
     id_of, reducer = _persistent_ids(input_of, None), _reducer.get()
 
@@ -279,7 +279,7 @@ def stable_digest(
             return Reference, (position,)
         return NotImplemented if reducer is None else reducer(item)
 
-    root = "".join(_own_folder).rstrip("/") or NO_ROOT
+    root = "".join(_own_folder).rstrip("/")
     try:
         return Fingerprints(root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named).of(
             value
@@ -290,9 +290,9 @@ def stable_digest(
 
 def digest_by_name(value: object) -> bytes:
     """Return a digest of a value in which functions and classes count by their names; b"" if it has none."""
-    from swarm.serialization.caching.stable_digests import BY_NAME, NO_ROOT, Fingerprints  # slow
+    from swarm.serialization.caching.stable_digests import BY_NAME, Fingerprints  # slow
 
-    root = "".join(_own_folder).rstrip("/") or NO_ROOT
+    root = "".join(_own_folder).rstrip("/")
     try:
         return Fingerprints(root, BY_NAME, _reducer.get(), across_edits=True, by_use=True).of(value)
     except Exception:  # as above

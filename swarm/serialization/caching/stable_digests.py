@@ -37,7 +37,6 @@ from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import ATOMS, MOVED, Called
 
 DIGEST_BYTES: Final = 16
-NO_ROOT: Final = "\0"
 BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
 """How the program's own functions and classes count. The last adds the variables of its own modules."""
 NO_PROSE, DOCSTRINGS, ALL_TEXT, AS_STORED = range(4)
@@ -77,7 +76,7 @@ class Fingerprints:
     """Digests values that do not change while it lives.
 
     Args:
-        root: the program's folder.
+        root: the program's folder, whose path does not count; "" if all paths do.
         depth: `BY_NAME`, `WITHOUT_GLOBALS`, `WITH_GLOBALS` or `WITH_MODULES`.
         reduce: is asked first how to take an object apart.
         across_edits: whether the program's text may differ between the runs. Line numbers then do not count,
@@ -131,17 +130,18 @@ class Fingerprints:
         kind = type(item)
         if kind in ATOMS and kind is not str and kind is not bytes:
             return marshal.dumps(item, 2)  # later versions of the format depend on reference counts
+        address = id(item)  # each call is an audit event, and a submitted script has a hook for those
         if kind not in ATOMS and kind is not tuple and kind is not frozenset:
-            if id(item) in self._seen:
-                return b"@%d" % self._seen[id(item)][0]
-            self._seen[id(item)] = len(self._seen), item
-        if id(item) in self._large:
-            return self._large[id(item)][0]
+            if address in self._seen:
+                return b"@%d" % self._seen[address][0]
+            self._seen[address] = len(self._seen), item
+        if address in self._large:
+            return self._large[address][0]
         if kind is pickle.PickleBuffer:
             return b"&" + _digest(item.raw())
         if kind in (str, bytes, tuple, list, dict) and _is_flat(item):
             data = marshal.dumps(item, 2)
-            if kind is bytes or self._mark not in data:
+            if kind is bytes or not self._mark or self._mark not in data:
                 return data if len(data) < _LARGE else self._remember(item, b"=" + _digest(data))
         label, *parts = self._parts(item)
         data = b"#" + _digest(marshal.dumps([label, *[self._encode(one) for one in parts]], 2))
@@ -218,9 +218,7 @@ class Fingerprints:
             return (label,)
         if isinstance(item, type):
             if GRAPH.get() and ("<" in item.__qualname__ or not _is_sent(item.__module__)):
-                label += (
-                    name_class(item, is_of_script=self._root != NO_ROOT),
-                )  # a result may hold an instance
+                label += (name_class(item, is_of_script=bool(self._root)),)  # a result may hold an instance
             declared = _declared(item, self._has_docstrings) if self._across_edits else ()
             parts = (type(item), item.__bases__, _members(item), *declared)
             self._named[f"the class {_full_name(item)!r}"] = parts

@@ -53,13 +53,13 @@ def test_the_fits_of_two_equal_grid_searches_have_equal_digests(monkeypatch):
     from sklearn.dummy import DummyClassifier
     from sklearn.model_selection import GridSearchCV, _search
 
-    from swarm.serialization.caching.stable_digests import BY_NAME, NO_ROOT, Fingerprints
+    from swarm.serialization.caching.stable_digests import BY_NAME, Fingerprints
 
     digests = []
     fit = _search._fit_and_score
 
     def noting(*args, **kwargs):
-        digests.append(Fingerprints(NO_ROOT, BY_NAME).of((args, kwargs)))
+        digests.append(Fingerprints("", BY_NAME).of((args, kwargs)))
         return fit(*args, **kwargs)
 
     monkeypatch.setattr(_search, "_fit_and_score", noting)
