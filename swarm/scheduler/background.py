@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, final
 
-from swarm.core.ids import JobId
+from swarm.core.ids import JobId, short
 from swarm.core.rounding import to_ms
 from swarm.scheduler.term import Part, Term
 
@@ -82,8 +82,7 @@ class Background(Part):
             return
         if self._has_worked:
             self._has_worked = False
-            is_busy = any([not job.verdict and not job.is_loading for job in self.term.jobs.values()])
-            rest_s = (now - self.now) * (BUSY_REST if is_busy else IDLE_REST)
+            rest_s = (now - self.now) * (BUSY_REST if self._is_busy() else IDLE_REST)
             self.due_at = now + to_ms(min(rest_s, REST_MAX_S))
             return
         self.now, room = now, self.term.config.slice_tasks
@@ -91,6 +90,13 @@ class Background(Part):
             room -= self._step(next(iter(self._urgent or self._deferred)))
         if room <= 0:
             self._has_worked, self.due_at = True, now + STEP_S
+
+    def _is_busy(self) -> bool:
+        """Return whether a job runs, other than a script that waits for one of its graphs to be loaded."""
+        jobs = self.term.jobs.values()
+        waiting = [job.meta.get("parent") for job in jobs if job.is_loading and "parent" in job.meta]
+        running = (job for job in jobs if not (job.verdict or job.is_loading))
+        return any("script" not in job.meta or short(job.job) not in waiting for job in running)
 
     def _step(self, job: JobId) -> int:
         work = self._work[job]

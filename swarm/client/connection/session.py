@@ -27,6 +27,7 @@ from swarm.core.ids import NODE_ID_SIZE, Address, JobId, NodeId, short
 from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import CLIENT_STAMP, Body, body_of, pack_frame, unpack_frame_untrusted
+from swarm.wire.facts import REUSED
 from swarm.wire.lent_calls import LentCalls
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
@@ -333,7 +334,7 @@ class Session:
 
     def name_of(self, node: NodeId) -> str:
         """Return the name of a node, its short id when it is unknown, "" for nobody."""
-        return self._names.get(node) or (short(node)[:8] if any(node) else "")
+        return self._names.get(node) or (short(node)[:8] if any(node) and node != REUSED else "")
 
     # Connection
 

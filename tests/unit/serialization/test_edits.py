@@ -46,7 +46,7 @@ for number, text in enumerate(json.load(sys.stdin)):
     exec(compile(text, str(file), "exec"), vars(script))
     keys = TaskKeys(None, True)
     with GraphPickling(read_sources(file).readable).active():
-        print((keys.of_call(script.task, Data(b".", 1), ()), keys.parts), flush=True)
+        print((keys.of_call(script.task, Data(b".", 1), (), {}), keys.parts), flush=True)
     os._exit(0)
 """
 NO_CHANGE = [

@@ -422,7 +422,7 @@ class JobBuilder:
         call = (
             b""
             if self.keys is None
-            else self.keys.of_call(function, data, (args, kwargs, outputs, *state.counted))
+            else self.keys.of_call(function, data, args, kwargs, outputs, *state.counted)
         )
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None

@@ -89,17 +89,20 @@ class TaskKeys:
             else set()
         )
 
-    def of_call(self, function: object, pickled: Data, arguments: object) -> bytes:
-        """Return the digest of a function and its arguments, b"" if they have none."""
+    def of_call(
+        self, function: object, pickled: Data, args: object, kwargs: dict[str, Any], *more: object
+    ) -> bytes:
+        """Return the digest of a function, its arguments and some settings; b"" if they have none."""
+        is_called = self._is_graph and READABLE.get() != AS_STORED
         if pickled.key not in self._functions:
             folder = split_folder(pickled.data)[1]
-            is_called = self._is_graph and READABLE.get() != AS_STORED
             digest, names = self._digest((Called(function) if is_called else function, folder))
             self._functions[pickled.key] = (digest or pickled.key + self._of_modules, names)
         of_function, names = self._functions[pickled.key]
-        digest, more = self._digest(arguments)
+        # Without a dictionary, most calls are only tuples of atoms, which are digested in one step.
+        digest, others = self._digest((args, tuple(kwargs.items()) if is_called else kwargs, *more))
         if digest:
-            self._names_by_call[of_function + digest] = [*names, *more] if more else names
+            self._names_by_call[of_function + digest] = [*names, *others] if others else names
         return of_function + digest if digest else b""
 
     def _digest(self, value: object) -> tuple[bytes, list[str]]:

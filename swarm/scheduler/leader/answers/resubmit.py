@@ -317,9 +317,8 @@ def finished_tasks(
             break
         task = job.tasks[index]
         spec, outputs = task.spec, task.outputs or []
-        is_lost = any(
-            [available_output(job, task, number, records) is None for number in range(len(outputs))]
-        )
+        available = [available_output(job, task, number, records) for number in range(len(outputs))]
+        is_lost = any([output is None for output in available])
         number = len(outputs) - 1 if has_record(spec) else -1
         row: list[object] = [
             index,
@@ -332,8 +331,8 @@ def finished_tasks(
         ]
         environment = spec.options.environment
         if of_graph:
-            facts = records.facts_of(job.job).of_task(index)
-            made = [with_data(one, at, facts).to_wire() for at, one in enumerate(outputs)]
+            facts = records.facts_of(job.job).of_task(index) if is_lost else []
+            made = [(available[at] or with_data(one, at, facts)).to_wire() for at, one in enumerate(outputs)]
             row[6] = _inputs_of(job, task)
             row.extend([job.key_of(index), spec.name, made])
         elif spec.kind == KIND_PROGRAM and not job.has_steps:
@@ -353,8 +352,10 @@ def _inputs_of(job: Job, task: Task) -> list[object]:
     for position in range(0, len(inputs), 2):
         source, number = job.tasks.get(inputs[position]), inputs[position + 1]
         outputs = [] if source is None else source.outputs or []
-        failed = Output(digest_of_failure(job.job, inputs[position]), 0, ENCODING_RAW, None)
-        one = outputs[number] if number < len(outputs) else failed
+        if number < len(outputs):
+            one = outputs[number]
+        else:
+            one = Output(digest_of_failure(job.job, inputs[position]), 0, ENCODING_RAW, None)
         data = one.data if one.encoding == ENCODING_MEMBER else None
         found.append(Output(one.digest, one.size, one.encoding, data).to_wire())
     return found
