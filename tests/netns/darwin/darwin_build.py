@@ -41,8 +41,18 @@ LACKING = {
     resource: "prlimit RUSAGE_THREAD RLIMIT_NICE",
     time: "CLOCK_BOOTTIME pthread_getcpuclockid",
 }
+
+
+def _waitid_for_trio(name, real=os.waitid):
+    """On a Mac trio has kqueue. Here it would load cffi, after which no task of its executor is reused."""
+    if name == "waitid" and str(sys._getframe(1).f_globals.get("__name__")).startswith("trio."):
+        return real
+    raise AttributeError(f"module 'os' has no attribute {name!r}")
+
+
 if sys.version_info < (3, 13):
     LACKING[os] += " waitid"
+    os.__getattr__ = _waitid_for_trio
 else:
     os.process_cpu_count = os.cpu_count
 F_FULLFSYNC = 51
