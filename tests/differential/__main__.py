@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import random
+import re
 import signal
 import sys
 import time
@@ -103,6 +104,8 @@ def print_reruns(trials):
     )
     for trial in wasteful:
         print(f"  tasks {trial.reruns}: {trial.program}")
+        for line in re.findall(r"reused \d+ of .*", trial.ran.errors):
+            print(f"    {line}")
 
 
 def main():
