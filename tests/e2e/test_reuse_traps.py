@@ -1,8 +1,11 @@
 """Ways in which a task can depend on something that neither its key nor its own system calls show."""
 
 import os
+import re
 import shutil
 import struct
+import subprocess
+import sys
 
 import pytest
 
@@ -200,3 +203,160 @@ def test_only_the_packages_that_a_task_has_imported_count(project, tmp_path, mon
     assert run() == ("1\n", [])
     install("swarmtest_used", 22)
     assert run() == ("22\n", ["user"])
+
+
+def causes(project):
+    """Return why each task of `dag.py` would run."""
+    plan = project.run("submit", "--reuse", "--dry-run", "dag.py").out
+    groups = re.findall(r"because (.*):\n((?:  .*\n)+)", plan)
+    return {name: why for why, names in groups for name in names.split()}
+
+
+KEEPERS = {
+    "cache": "import functools\n@functools.cache\ndef load(): return open('c.txt').read()",
+    "import": "TEXT = open('c.txt').read()\ndef load(): return TEXT",
+}
+
+
+@pytest.mark.parametrize("way", KEEPERS)
+def test_a_file_that_a_worker_has_kept_reaches_a_task_that_names_no_module(project, way):
+    helpers = f"{KEEPERS[way]}\nimport codecs\ncodecs.register_error('own', lambda _: (load(), 1))"
+    body = """
+        import helpers
+        add("keeps", lambda: len(helpers.load()))
+        add("later", lambda _: bytes([255]).decode(errors="own"), after=["keeps"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers, "c.txt": "1"})
+    assert project.run("submit", "dag.py").out == "1\n"
+    project.write({"c.txt": "2"})
+    assert causes(project)["later"] == "their worker had loaded 'c.txt', which has changed"
+    assert project.run("submit", "--reuse", "dag.py").out == "2\n"
+
+
+def test_a_plain_class_of_a_module_counts_only_for_its_users(project):
+    helpers = "class Model:\n def __call__(self): return 1\nclass Other:\n SIZE = 3"
+    body = """
+        import helpers
+        add("make", lambda: helpers.Model())
+        add("idle", int)
+        graph.add_edge("make", "idle", order_only=True)
+        add("other", lambda _: helpers.Other.SIZE, after=["idle"])
+        add("call", lambda model, size: model() + size, after=["make", "other"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers})
+    assert project.run("submit", "dag.py").out == "4\n"
+    project.write({"helpers.py": helpers.replace("return 1", "return 2")})
+    again = project.run("submit", "--reuse", "dag.py")
+    assert (again.out, runs(again)) == ("5\n", ["call", "make"]), again.err
+
+
+def test_a_kept_file_counts_below_what_an_ancestor_has_appended(project):
+    helpers = "import functools\n@functools.cache\ndef load(): return open('log').read()"
+    body = """
+        import helpers
+        def append():
+            with open("log", "a") as log: log.write("!")
+        add("append", append)
+        add("keeps", lambda _: len(helpers.load()), after=["append"])
+        add("later", lambda _: helpers.load(), after=["keeps"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers})
+    for text in "12":
+        project.write({"log": text})
+        assert project.run("submit", "--reuse", "--save", "elsewhere", "dag.py").out == f"{text}!\n"
+
+
+INNER = """
+    def write(*_): return Path("b.txt").write_text("made")
+    def read(*_): return Path("b.txt").read_text()
+    def parent(*steps):
+        inner = networkx.DiGraph()
+        inner.add_nodes_from([(step.__name__, {"task": step}) for step in steps])
+        inner.add_edge(*inner)
+        with swarm.connect() as mesh:
+            return mesh.run_graph(inner, keep=["read"]).results()["read"]
+    add("parent", parent, write, read)
+"""
+
+
+def test_a_file_that_the_graph_of_a_task_makes_for_itself_is_no_input(project):
+    project.write({"dag.py": script(INNER)})
+    results = [project.run("submit", "--reuse", "dag.py") for _ in range(2)]
+    assert [(ran.out, runs(ran)) for ran in results] == [("made\n", ["parent"]), ("made\n", [])]
+
+
+def test_a_file_that_the_graph_of_a_task_reads_and_then_replaces_is_an_input(project):
+    appends = 'with open("b.txt", "a") as file: file.write("!")\n        inner = net'
+    project.write(
+        {"dag.py": script(INNER.replace("write, read", "read, write").replace("inner = net", appends))}
+    )
+    for text in "12":
+        project.write({"b.txt": text})
+        assert project.run("submit", "--reuse", "dag.py").out == f"{text}!\n"
+
+
+BOTH_WAYS = """
+    import dataclasses, helpers
+    @dataclasses.dataclass
+    class Point:
+        x: int
+    HERE = os.getcwd()
+    def const(): return Point(1)
+    add("const", const)
+    add("write", lambda point: Path("made").write_text(helpers.read() * point.x), after=["const"])
+    add("where", lambda: os.path.abspath("made"))
+    add("given", lambda: HERE)
+    add("all", lambda *values: (Path("made").read_text(), *values), after=["write", "where", "given"])
+"""
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["python first", "submit first"])
+def test_python_and_submit_reuse_each_others_results(project, order):
+    def run(words):
+        command = [sys.executable, "-B", *words, "dag.py"]
+        done = subprocess.run(command, cwd=project.folder, capture_output=True, text=True, check=False)
+        assert done.stdout.endswith(f"{wanted}\n"), done.stderr
+        return done.stderr
+
+    wanted = ("ab", 2, f"{project.folder}/made", str(project.folder))
+    helpers = "def read(): return open('table').read()"
+    project.write({"dag.py": script(BOTH_WAYS, "reuse=True"), "helpers.py": helpers, "table": "ab"})
+    first, second = [[], ["-m", "swarm", "submit"]][::order]
+    run(first)
+    told = run(second)
+    assert "1 not, because the variable 'HERE' has changed, or they name the script's folder" in told
+    assert "4 of 5 tasks were reused" in told
+    wanted = ("xy", *wanted[1:])
+    project.write({"table": "xy"})
+    run(first)
+
+
+UNTRACED = ["--env", "SWARM_WATCH_OPENS=0"]
+PARENT = """
+    def child(name): return Path(name).read_text()
+    def parent():
+        inner = networkx.DiGraph()
+        inner.add_node("child", task=lambda: child(Path("which").read_text()))
+        with swarm.connect() as mesh:
+            return mesh.run_graph(inner).result() + Path("afterwards").read_text()
+    add("parent", parent)
+    add("later", lambda text: text, after=["parent"])
+"""
+
+
+@pytest.mark.parametrize("options", [[], UNTRACED], ids=["traced", "untraced"])
+def test_a_task_with_a_graph_uses_what_it_reads_and_not_what_its_planner_compares(project, options):
+    def run(files, body=PARENT):
+        project.write({"dag.py": script(body, ON_ONE_NODE), **files})
+        ran = project.run("submit", "--reuse", *options, "dag.py")
+        return ran.out, runs(ran)
+
+    assert run({"which": "old", "old": "a", "new": "b", "afterwards": "1"}) == ("a1\n", ["later", "parent"])
+    assert run({}) == ("a1\n", [])
+    assert run({"afterwards": "2"}) == ("a2\n", ["later", "parent"])
+    (project.folder / "old").unlink()
+    writer = """
+    add("writer", lambda: Path("old").write_text("c"))
+    graph.add_edge("writer", "later", order_only=True)
+    """
+    assert run({"which": "new"}, PARENT + writer)[0] == "b2\n"

@@ -47,7 +47,7 @@ class SessionLoop:
         def main() -> None:
             if os.environ.get("SWARM_SCRIPT_PARENT") == str(os.getppid()):
                 os.access(SESSION_MARK, os.F_OK)
-            elif current.is_traced:
+            elif current.attempt is not None:
                 os.access(TASK_SESSION_MARK, os.F_OK)
             try:
                 trio.run(run)

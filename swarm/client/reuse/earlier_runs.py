@@ -77,6 +77,7 @@ class EarlierRuns:
         by_key: the runs that were read, those of the latest submission first.
         names: of those runs, each with the latest job that has it.
         retried: the jobs of the submissions that the new one retries.
+        rows: of the submissions' graphs, by job.
         has_layers: whether some of them have written files.
     """
 
@@ -87,9 +88,7 @@ class EarlierRuns:
         self.is_empty: Final = not submissions
         self.retried: Final = [row["job"] for one in submissions if one.is_retried for row in one.graphs]
         self._unread = submissions
-        self._submitted_at: Final = {
-            row["job"]: row.get("submitted_at") for submission in submissions for row in submission.graphs
-        }
+        self.rows: Final = {row["job"]: row for submission in submissions for row in submission.graphs}
         self.has_layers = False
 
     def note_followed(self, session: Session, job: bytes) -> None:
@@ -120,12 +119,14 @@ class EarlierRuns:
 
     def age_s(self, run: Run) -> float:
         """Return how long ago the job that has really made a run was submitted; infinity if it is gone."""
-        submitted_at = self._submitted_at.get(short(run.task.origin[:JOB_ID_SIZE]))
+        submitted_at = self.rows.get(short(run.task.origin[:JOB_ID_SIZE]), {}).get("submitted_at")
         return abs(time.time() - submitted_at) if submitted_at else math.inf
 
     def untaken(self, key: bytes) -> list[Run]:
         """Return the runs with a key that no graph has reused yet."""
-        runs = self.by_key.get(key, ())
+        runs = self.by_key.get(key, [])
+        if not self.taken:
+            return runs
         return [
             run for run in runs if self.taken.isdisjoint([run.task.origin, run.task.origin[:JOB_ID_SIZE]])
         ]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import functools
+import gc
 import itertools
 import os
 import shutil
@@ -17,7 +18,7 @@ import tempfile
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
@@ -36,7 +37,7 @@ from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.lineage import Lineage, earlier_graphs, inherited_lineage, place_of
 from swarm.client.reuse.module_sources import read_sources
-from swarm.client.reuse.planner import Graph, Plan
+from swarm.client.reuse.planner import OTHER_KEY, Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.reuse.reports import print_plan, reuse_line
 from swarm.client.specs.environments import packed_environment
@@ -44,7 +45,12 @@ from swarm.client.specs.sendable import readable
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.submitter import inherited_shell
-from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
+from swarm.exec.ipc.variables import (
+    CHECKPOINT_VARIABLE,
+    IGNORE_READS_MARK,
+    RECORD_READS_MARK,
+    RECORDS_VARIABLE,
+)
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.packages.platforms import installed_folders
 from swarm.serialization.caching.stable_digests import ALL_TEXT, AS_STORED
@@ -204,7 +210,8 @@ class GraphReuse:
                 _wait_until_still(self._mesh, replaced)
             self._pass_on_lineage(earlier, forced, keys)
             if may_look or not earlier.is_empty:
-                self._plan(earlier, forced, keys)
+                with _planning(self._is_of_task):
+                    self._plan(earlier, forced, keys)
         if self._request and self._request.get("is_dry"):
             raise SystemExit
 
@@ -324,7 +331,12 @@ class GraphReuse:
         parts_of = functools.cache(functools.partial(key_parts_of, mesh))
 
         def difference(key: bytes, earlier_job: str) -> str:
-            return keys.difference(key, parts_of(earlier_job))
+            part = keys.difference(key, parts_of(earlier_job))
+            why = f"{part} has changed" if part else OTHER_KEY
+            if bool(earlier.rows[earlier_job].get("parent")) != ("parent" in job.meta):
+                # A submitted script may move to a node with other paths, so its keys leave the folder out.
+                why += ", or they name the script's folder and only one run was under `swarm submit`"
+            return why
 
         graph = Graph(
             expected.specs, expected.keys, wanted, forced, may_lack_layers, self._is_asked, difference
@@ -347,6 +359,18 @@ class GraphReuse:
                 ask_patiently(self._mesh, "offer", {"job": self._job.job, "completions": rows})
             return True
         return False
+
+
+@contextlib.contextmanager
+def _planning(is_in_task: bool) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        if gc.isenabled():  # planning leaves few cycles, and searching for them takes a quarter of its time
+            gc.disable()
+            stack.callback(gc.enable)
+        if is_in_task:  # which has not used the files of earlier runs by comparing them
+            os.access(IGNORE_READS_MARK, os.F_OK)
+            stack.callback(os.access, RECORD_READS_MARK, os.F_OK)
+        yield
 
 
 def _own_folder() -> str:

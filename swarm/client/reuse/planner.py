@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from swarm.wire.layer_views import Entries
     from swarm.workspace.steps.task_record import TaskRecord
 
+OTHER_KEY: Final = "their code, arguments or edges have changed"
+
 
 class Graph(NamedTuple):
     """What the planner knows of a job.
@@ -40,7 +42,7 @@ class Graph(NamedTuple):
         forced: those that run in any case, unless an earlier attempt of this script has run them.
         may_lack_layers: whether its leader knows the marks of freed layers.
         is_asked: False if only tasks with the option `reuse` may take the results of other submissions.
-        difference: names what differs between the task with a key and its namesake in a job, if it can.
+        difference: says how the task with a key differs from its namesake in a job.
     """
 
     specs: list[TaskSpec]
@@ -49,7 +51,7 @@ class Graph(NamedTuple):
     forced: Collection[int]
     may_lack_layers: bool = True
     is_asked: bool = True
-    difference: Callable[[bytes, str], str] = lambda _key, _job: ""
+    difference: Callable[[bytes, str], str] = lambda _key, _job: OTHER_KEY
 
 
 class Check(Protocol):
@@ -89,6 +91,7 @@ class Plan:
         self._writers = 0
         self._groups: dict[int, tuple[set[int], int]] = {}  # their members, and the layers behind those
         self._group_digests: dict[tuple[int, int], bytes | None] = {}  # by group and earlier job
+        self._views: dict[tuple[int, int], tuple[str, bytes]] = {}  # by record and layers
         self._has_layers = earlier.has_layers
         self._offers: dict[int, _Offer] = {}
         self._data: dict[int, bytes] = {}
@@ -204,8 +207,7 @@ class Plan:
                 return
             reasons.append(offer)
         if not reasons and spec.name in self._earlier.names:
-            part = self._graph.difference(self._graph.keys[index], self._earlier.names[spec.name])
-            reasons.append(f"{part} has changed" if part else "their code, arguments or edges have changed")
+            reasons.append(self._graph.difference(self._graph.keys[index], self._earlier.names[spec.name]))
         self.reasons[index] = reasons[0] if reasons else ""
         self.open.add(index)
 
@@ -223,14 +225,19 @@ class Plan:
         assert record is not None, "a run without a record does not count"
         if not (self._has_layers or record.versions or record.inherited or record.listed):
             return _Offer(run, inputs_digest)  # it has used no file
+        if (case := (id(record), self._layers[index])) not in self._views:  # many tasks share one record
+            self._views[case] = self._compare_views(record, self._layers[index])
+        change, condition = self._views[case]
+        return change if change and index not in self.open else _Offer(run, inputs_digest + condition)
+
+    def _compare_views(self, record: TaskRecord, layers: int) -> tuple[str, bytes]:
+        """Return how some layers differ from those that a run has seen, and the end of its condition."""
         start, wanted = self._check.views_of(record)
         watched = watched_by(record)
-        differences = self._index.view_of(watched, start, self._layers[index]).items() ^ wanted.items()
-        if differences and index not in self.open:
-            return f"{min(differences)[0].decode(errors='replace')!r} has changed"
-        if not (self._has_layers or differences):
-            return _Offer(run, inputs_digest)
-        return _Offer(run, condition_of(inputs_digest, watched, start, wanted))
+        if differences := self._index.view_of(watched, start, layers).items() ^ wanted.items():
+            change = record.change_at(min(differences)[0].decode(errors="replace"))
+            return change, condition_of(b"", watched, start, wanted)
+        return "", condition_of(b"", watched, start, wanted) if self._has_layers else b""
 
     def _why_forbidden(self, reuse_s: float, run: Run) -> str:
         """Return how a task's option `reuse` rules a run out, else ""."""

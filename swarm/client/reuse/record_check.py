@@ -177,13 +177,11 @@ class RecordCheck:
             }
 
         def is_skipped(name: str) -> bool:
-            if (
-                name in covered
-                or name in self._consumed
-                or record.versions[name] in (INHERITED, (stat.S_IFDIR,))
-            ):
+            if name in covered or name in self._consumed or record.versions[name] == (stat.S_IFDIR,):
                 return True
-            if record.inherited.get(encoded(name), TAIL)[:1] != TAIL:
+            # Layers are compared apart, but below one that only appends the folder's own file counts too.
+            entry = record.inherited.get(encoded(name), b"")
+            if (entry or record.versions[name] == INHERITED) and entry[:1] != TAIL:
                 return True
             if name in record.asked and name not in self._saved_by_update:
                 return False
@@ -196,7 +194,7 @@ class RecordCheck:
             if self._workspace().is_folder(name) and encoded(name) not in record.inherited:
                 return f"{name!r} exists now"
         name = self._workspace().first_change(record, is_skipped, unlisted)
-        return name and f"{name!r} has changed"
+        return name and record.change_at(name)
 
 
 def workspace_in(environment: bytes) -> bytes:

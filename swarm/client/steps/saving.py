@@ -23,7 +23,12 @@ from swarm.client.specs.allowed_misses import allows_missing, may_miss
 from swarm.client.steps.results import LayerFreed, StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, SAVING_MARK, UNCHECKED_VARIABLE
+from swarm.exec.ipc.variables import (
+    ALLOW_MISSING_VARIABLE,
+    IGNORE_READS_MARK,
+    NODE_VARIABLE,
+    UNCHECKED_VARIABLE,
+)
 from swarm.exec.runtime.current import current
 from swarm.home.directory import Home, default_home
 from swarm.trees.layout import from_result_name
@@ -33,7 +38,7 @@ from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.edges import missing_edges, why_unverified
+from swarm.workspace.steps.edges import missing_edges, names_from_outside, why_unverified
 from swarm.workspace.steps.layers import TAIL
 from swarm.workspace.steps.unpacking import apply_changes
 from swarm.workspace.tracing.builds import absent_here
@@ -98,7 +103,7 @@ class FileSaver:
         if self._may_be_reused and state == "done" and not self._saved_tasks:
             self._pass_records_on()
             if not any([record.is_reused for record in records]):  # whose files stay if they are there
-                os.access(SAVING_MARK, os.F_OK)
+                os.access(IGNORE_READS_MARK, os.F_OK)
         self._save_new(steps)
         if state and self._faults and not allows_missing():
             cure = f"{ALLOW_MISSING_VARIABLE}=1 accepts the results as they are"
@@ -122,7 +127,7 @@ class FileSaver:
 
     def _repeat_uses(self, records: list[StepRecord]) -> None:
         """Look at what the tasks of a task have used, so that its own record has it for the outer graph."""
-        for name in {name for record in records for name in record.seen}:
+        for name in names_from_outside(records):
             os.access(self._root / name, os.F_OK)
         for record in records:
             for folder in record.listed:

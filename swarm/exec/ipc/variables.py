@@ -81,6 +81,8 @@ SESSION_MARK: Final = "/dev/null/session"
 of its earlier attempts, so the tracer takes those connections for no effect."""
 TASK_SESSION_MARK: Final = "/dev/null/task-session"
 """Likewise for a function. Its connections are effects, but its record has what it has done through them."""
-SAVING_MARK: Final = "/dev/null/saving"
-"""A thread tests this path before it saves all files of a function's graph, whatever is in their places.
-So the function's record has only the changes of that thread."""
+IGNORE_READS_MARK: Final = "/dev/null/ignore-reads"
+"""A thread tests this path before it plans a function's graph, or saves all its files whatever is in their
+places. From then on, the function's record has only the changes of that thread."""
+RECORD_READS_MARK: Final = "/dev/null/record-reads"
+"""Ends that."""

@@ -123,6 +123,27 @@ def why_unverified(runs: list[StepRecord]) -> str:
     return ""
 
 
+def names_from_outside(runs: list[StepRecord]) -> set[str]:
+    """Return those that some runs have seen, unless an ancestor among them had made the file or folder."""
+    makers: dict[str, int] = {}  # the first step for each name
+    for run in sorted(runs, key=lambda run: run.order, reverse=True):
+        makers |= {name: run.order[0] for name, (kind, _, _) in run.changes.items() if kind in (FILE, FOLDER)}
+    order = _order_of(runs, [run for run in runs if run.changes])
+
+    def is_made_before(name: str, step: int) -> bool:
+        if makers.get(name, step) >= step:
+            return False
+        number = order.numbers[makers[name]]
+        return order.next_unordered(step, number) > number
+
+    return {
+        name
+        for run in runs
+        for name, seen in run.seen.items()
+        if not (seen.is_inherited and is_made_before(name, run.order[0]))
+    }
+
+
 @final
 class _Graph:
     def __init__(self, records: Iterable[StepRecord], begun: Iterable[str]) -> None:

@@ -83,6 +83,7 @@ class TaskRecord(NamedTuple):
         report: of a function, the pickle of its `swarm.state.script_state.Report` if it has made one.
         asked: the names that it has looked for and then created; see `swarm.workspace.observer.Begun`.
         uses_network: it becomes the `obstacle` when the record is packed, unless there is another.
+        of_worker: those of `versions` that only imports or earlier calls have used, and may have kept.
     """
 
     node: str
@@ -109,6 +110,13 @@ class TaskRecord(NamedTuple):
     report: bytes = b""
     asked: tuple[str, ...] = ()
     uses_network: bool = False
+    of_worker: tuple[str, ...] = ()
+
+    def change_at(self, name: str) -> str:
+        """Return the reason to give if one of the names in `versions` is no longer as it was."""
+        if name in self.of_worker:
+            return f"their worker had loaded {name!r}, which has changed"
+        return f"{name!r} has changed"
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
@@ -146,6 +154,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.of_imports,
             record.read_back,
             record.asked,
+            record.of_worker,
             *dict(record.wildcards).values(),
             *record.node_files,
         ]

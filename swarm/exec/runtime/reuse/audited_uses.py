@@ -10,6 +10,7 @@ import _posixsubprocess
 import os
 import posix
 import sys
+import threading
 from pathlib import Path
 from traceback import walk_stack
 from typing import Any, Final, final
@@ -79,6 +80,7 @@ class AuditedUses:
                 self._is_complete = False
                 self._call.note(None)
         elif request := request_for(event, args):
+            request.pid = threading.get_native_id()  # a mark counts only for the thread that has set it
             if request.action != LIST:
                 self._listings.note_path(0, request.given, False)
             elif str(args[0]).endswith(UNOBSERVED):

@@ -38,7 +38,7 @@ from swarm.exec.runtime.workspace.outside_effects import USES_NETWORK
 from swarm.serialization.caching.fingerprint import script_objects
 from swarm.trees.layout import is_within
 from swarm.wire.facts import RECORD_BYTES_MAX
-from swarm.wire.layer_views import LINK, Entries, encoded
+from swarm.wire.layer_views import LINK, TAIL, Entries, encoded
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace.observations import Observations
 from swarm.workspace.paths import scratch_of
@@ -215,13 +215,13 @@ class CallRecords:
 
     def _remember(self, own: TaskRecord) -> None:
         """Let all later calls depend on what one has used."""
-        shown = self._view_of(own)
+        shown = {name for name, entry in self._view_of(own).items() if entry[:1] != TAIL}
         versions = {
             name: INHERITED if encoded(name) in shown else version
             for name, version in own.versions.items()
             if name not in own.created
         }
-        own = own._replace(versions=versions, asked=())
+        own = own._replace(versions=versions, asked=(), of_worker=tuple(versions))
         self._remembered = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
         self._packed = self._completed(self._remembered, has_layers=False)
 
@@ -382,4 +382,5 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         asked=own.asked,
         uses_network=earlier.uses_network or own.uses_network,
         of_imports=tuple(sorted({*earlier.of_imports, *own.of_imports} - data)),
+        of_worker=tuple(sorted((set(earlier.of_worker) - own.versions.keys()).union(own.of_worker))),
     )

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 from typing import Final, final
 
-from swarm.exec.ipc.variables import SAVING_MARK, TASK_SESSION_MARK
+from swarm.exec.ipc.variables import IGNORE_READS_MARK, RECORD_READS_MARK, TASK_SESSION_MARK
 from swarm.exec.runtime.workspace.outside_effects import USES_NETWORK, effect_of, uses_only_scratch
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import NETWORK, Request
@@ -50,11 +50,13 @@ class CallObserver:
 
     def _is_of_swarm(self, request: Request) -> bool:
         """Return whether a call only serves a graph of the task, which has records of its own."""
-        if request.given in (TASK_SESSION_MARK, SAVING_MARK):
+        if request.given in (TASK_SESSION_MARK, IGNORE_READS_MARK, RECORD_READS_MARK):
             self._marks[request.pid] = request.given
             return True
         mark = self._marks.get(request.pid)
-        return not request.is_change if mark == SAVING_MARK else bool(mark) and request.action == NETWORK
+        if mark == IGNORE_READS_MARK:
+            return not request.is_change
+        return mark == TASK_SESSION_MARK and request.action == NETWORK
 
     def effect(self) -> str:
         """Return in words how it has first reached beyond that folder; "" if all that is undone."""
