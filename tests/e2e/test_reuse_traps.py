@@ -233,6 +233,19 @@ def test_a_file_that_a_worker_has_kept_reaches_a_task_that_names_no_module(proje
     assert project.run("submit", "--reuse", "dag.py").out == "2\n"
 
 
+def test_a_file_that_a_module_reads_and_does_not_keep_counts_only_for_that_task(project):
+    body = """
+        import helpers
+        add("reads", lambda: len(helpers.load()))
+        add("later", lambda _: Path("other").read_text(), after=["reads"])
+    """
+    helpers = "def load(): return open('c.txt').read()"
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers, "c.txt": "1", "other": ""})
+    project.run("submit", "dag.py")
+    project.write({"c.txt": "2"})
+    assert list(causes(project)) == ["reads"]
+
+
 def test_a_plain_class_of_a_module_counts_only_for_its_users(project):
     helpers = "class Model:\n def __call__(self): return 1\nclass Other:\n SIZE = 3"
     body = """

@@ -53,7 +53,8 @@ from swarm.workspace.steps.task_record import (
 )
 
 _CACHED: Final = type(functools.cache(len))
-_OF_PYTHON: Final = ("__spec__", "__warningregistry__")
+_OF_PYTHON: Final = ("__loader__", "__spec__", "__warningregistry__")
+"""A loader leads to swarm's import hook, and so to the executor's own state, which every call changes."""
 _OBJECTS_MAX: Final = 50_000
 _NOTHING: Final = TaskRecord("", "", (), (), (), (), {}, {}, {}, (), (), False, {})
 
