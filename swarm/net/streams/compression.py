@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 import zlib
+from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final, final
 
@@ -29,6 +30,8 @@ WORTH_SHARE: Final = 0.9
 MEASURED_BYTES_MIN: Final = 256 * 1024
 MEASURED_S_MIN: Final = 0.02
 """A rate counts if it rests on so many bytes, or on so long a wait."""
+RATES_KEPT: Final = 4
+"""The best of so many rates counts: a busy processor at either end makes a single one look slow."""
 UNACKNOWLEDGED_MAX: Final = 3000
 """TCP may delay the acknowledgement of so many bytes on any link."""
 
@@ -69,6 +72,7 @@ class Compression:
     def __init__(self) -> None:
         self.is_cpu_taken: Callable[[], bool] = bool
         self._link_bytes_s = ASSUMED_BYTES_S
+        self._rates: Final = deque[float](maxlen=RATES_KEPT)
         self._credit = CREDIT_BYTES
         self._is_wanted, self._trusted = False, 0  # what the last sample said, and for how many more bytes
         self._looked_at, self._delivered, self._written = 0.0, 0, 0
@@ -94,7 +98,9 @@ class Compression:
     def note_rate(self, size: int, seconds: float) -> None:
         """Take that the link was busy for so long with so many bytes."""
         if size >= MEASURED_BYTES_MIN or seconds >= MEASURED_S_MIN:
-            self._link_bytes_s, self._credit = size / max(seconds, 1e-6), CREDIT_BYTES
+            self._rates.append(size / max(seconds, 1e-6))
+            self._link_bytes_s = max(self._rates)
+            self._credit = CREDIT_BYTES
 
     def look(self, stream: TlsStream, was_waiting: bool = False) -> None:
         """Measure the link if it has been busy since the last look; call it before and after writing.

@@ -12,7 +12,7 @@ from swarm.net.dial import dial
 from swarm.net.security.keys import ALPN_SWARM
 from swarm.net.streams import compression, http_stream, websocket
 from swarm.net.streams.bulk import Span
-from swarm.net.streams.compression import Compression, deflate, inflate_untrusted
+from swarm.net.streams.compression import RATES_KEPT, Compression, deflate, inflate_untrusted
 from swarm.net.transfer.batches import Outgoing
 from swarm.wire.facts import digest_of
 from tests.integration.net.mesh_sockets import until
@@ -101,5 +101,8 @@ def test_nothing_is_compressed_that_is_random_or_for_a_fast_link():
     link.note_rate(10**10, 1.0)
     assert not link.wants(len(TEXT), TEXT)
     link.note_rate(1000, 1.0)
+    assert not link.wants(len(TEXT), TEXT), "one slow copy may have waited for a processor"
+    for _ in range(RATES_KEPT):
+        link.note_rate(1000, 1.0)
     assert link.wants(len(TEXT), TEXT)
     assert not all(link.wants(len(TEXT), TEXT) for _ in range(100)), "the verdict has to be renewed"
