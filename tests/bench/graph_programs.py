@@ -415,9 +415,8 @@ with cf.ProcessPoolExecutor(LOCAL) as pool:
 )
 
 SYSTEMS["swarm"] = (
-    "import swarm",
+    "import networkx, swarm",
     """
-import networkx
 graph = networkx.DiGraph()
 for name, (function, constants, inputs) in tasks.items():
     graph.add_node(name, task=swarm.task(function, *constants))
