@@ -7,7 +7,8 @@ fade exponentially. Durations are those on a node of speed 1.
 
 Nodes measure their own speed with a short benchmark. That is corrected by comparing successive runs of one
 family on different nodes, as in the Elo rating: what one node gains the other loses, and a comparison counts
-the less, the more the runs of that family differ on a single node.
+the less, the more the runs of that family differ on a single node. Slots share caches, power and quotas, so a
+mostly idle node gains nothing by beating a busy one.
 """
 
 from __future__ import annotations
@@ -121,7 +122,7 @@ class Trend:
     Attributes:
         seconds, size_bytes: of its hints.
         latest: node -> logarithm of its latest run time there, relative to the hint if there was one.
-        latest_node: where it ran last.
+        latest_node, latest_load: where it ran last, and the share of the slots that were in use there.
         spread: between successive values of `latest` on one node.
     """
 
@@ -130,6 +131,7 @@ class Trend:
         self.size_bytes: Final = Bias()
         self.latest: dict[NodeId, float] = {}
         self.latest_node: NodeId = b""
+        self.latest_load = 1.0
         self.spread: Final = Mean(FAMILY_WEIGHT)
 
 
@@ -209,9 +211,18 @@ class Estimates:
         return family
 
     def observe_run(
-        self, task: Task, node: NodeId, speed: float, duration_s: float, outputs: list[Output]
+        self,
+        task: Task,
+        node: NodeId,
+        speed: float,
+        duration_s: float,
+        outputs: list[Output],
+        load: float = 1.0,
     ) -> NodeId:
-        """Take a success on a node of the believed `speed`; return the node it was compared with, if any."""
+        """Take a success on a node of the believed `speed`; return the node it was compared with, if any.
+
+        `load` is the share of that node's slots that were in use.
+        """
         total_bytes = 0
         for output in outputs:
             total_bytes += output.size
@@ -238,7 +249,8 @@ class Estimates:
             trend.size_bytes.add(float(hinted), float(total_bytes))
         if duration_s < COMPARED_MIN_S or unit_s <= 0:
             return b""
-        return self._compare(trend, node, math.log(duration_s * speed / unit_s) - self.paces.get(node, 0.0))
+        logarithm = math.log(duration_s * speed / unit_s) - self.paces.get(node, 0.0)
+        return self._compare(trend, node, logarithm, load)
 
     def adopt(self, name: str, count: int, duration_s: float, size_bytes: float) -> None:
         """Take the means of so many runs that another leader has measured; a size of -1 is none."""
@@ -290,9 +302,11 @@ class Estimates:
         profile = self._find(name)
         return None if profile is None else (profile.family or profile).trend
 
-    def _compare(self, trend: Trend, node: NodeId, logarithm: float) -> NodeId:
+    def _compare(self, trend: Trend, node: NodeId, logarithm: float, load: float) -> NodeId:
         """Take the logarithm of a run time at the speed that its node tells; see `observe_run`."""
         other = trend.latest_node
+        other_load = trend.latest_load
+        trend.latest_load = load
         if node in trend.latest:
             trend.spread.add(abs(logarithm - trend.latest[node]))
         elif len(trend.latest) >= NODES_MAX:
@@ -302,6 +316,9 @@ class Estimates:
             return b""
         mine, theirs = self.paces.get(node, 0.0), self.paces.get(other, 0.0)
         slower = (logarithm + mine) - (trend.latest[other] + theirs)
+        is_explained_by_load = load >= 2 * other_load if slower > 0 else other_load >= 2 * load
+        if is_explained_by_load:
+            return b""
         if trend.spread.count > SETTLED_RUNS:
             chance = max(-2.0 * trend.spread.value, min(slower, 2.0 * trend.spread.value))
             slower -= chance * (1.0 - max(SETTLED_RUNS / trend.spread.count, SETTLED_SHARE))

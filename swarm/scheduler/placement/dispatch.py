@@ -223,7 +223,8 @@ class Dispatcher:
         if job.has_steps and outputs and not outputs[-1].size:
             return  # a batch without items says nothing about the others
         self.planner.note_run(job, task, completion.duration_s * speed)
-        other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
+        load = 1.0 if worker is None else min((worker.cpus + 1) / max(worker.slots, 1.0), 1.0)
+        other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs, load)
         if other and worker is not None:
             worker.set_pace(self.estimates.pace(worker.node))
             if other in self.workers:

@@ -25,9 +25,9 @@ REQUEST_BYTES: Final = 400_000
 COPY_WEIGHT: Final = 2.0
 """The cost of a copy is certain, while its gain rests on estimates."""
 SELECTED_SHARE: Final = 0.25
-SELECTION_COPIES: Final = 8.0
-"""A *selection* gives at most that share of its only input. All tasks that need the input take no more
-processor time than so many copies of it."""
+SELECTION_COPIES: Final = 16.0
+"""The outputs and other inputs of a *selection*, such as its environment, are at most that share of its
+largest input. All tasks that need that input take no more processor time than so many copies of it."""
 TIE: Final = 1e-6
 """The least charge: of nodes that finish together, the one that moves the least wins."""
 
@@ -135,14 +135,14 @@ class ListScheduler:
 
         An idle node would finish one such task sooner, but it has other work by the time the copy pays.
         """
-        if len(work.inputs) != 1 or len(work.inputs[0].users) < 2:
+        if not work.inputs:
             return []
-        item = work.inputs[0]
+        item = max(work.inputs, key=_size)
         copy_s = 2 * item.size_bytes * self._model.copy_byte_s
-        if len(item.users) * work.duration_s > SELECTION_COPIES * copy_s:
+        if not item.is_shared or item.users_s > SELECTION_COPIES * copy_s:
             return []
-        made_bytes = work.output_bytes + math.fsum([output.size_bytes for output in work.outputs])
-        if made_bytes > SELECTED_SHARE * item.size_bytes:
+        sizes = [other.size_bytes for other in work.inputs + work.outputs if other is not item]
+        if work.output_bytes + math.fsum(sizes) > SELECTED_SHARE * item.size_bytes:
             return []
         holders = [self._model.hosts[number] for number in item.arrivals]
         return [host for host in holders if self._is_used[host.number] and work.widths[host.number] > 0]
@@ -282,6 +282,10 @@ def _lowest(hosts: list[Host]) -> Host:
 
 def _made(item: Item) -> float:
     return item.made_s
+
+
+def _size(item: Item) -> float:
+    return item.size_bytes
 
 
 def _load(host: Host) -> float:

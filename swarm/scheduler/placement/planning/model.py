@@ -63,7 +63,8 @@ class Item:
         uses: how many rounds of tasks share the cost of a copy.
         origin: the node that has it or is making it, None while its task is to be planned.
         copies: number of a node -> from when it has it, without any planned transfer.
-        users: the planned tasks that need it.
+        users, users_s: the planned tasks that need it, and the sum of their durations.
+        is_shared: whether several tasks of the job take it, planned or not.
         source, made_s, arrivals: working state; who sends it, from when, and `copies` with planned ones.
     """
 
@@ -73,6 +74,8 @@ class Item:
         self.origin: Final = origin
         self.copies: Final[dict[int, float]] = {} if origin is None else {origin.number: made_s}
         self.users: Final[list[Work]] = []
+        self.users_s = 0.0
+        self.is_shared = False
         self.source = origin
         self.made_s = made_s
         self.arrivals = self.copies

@@ -61,12 +61,15 @@ CREDIT_MAX: Final = 12_000.0
 CREDIT_PER_TASK: Final = 0.5
 CREDIT_PER_JOB: Final = 12_000.0
 """Spread over the tasks of a job, so that a small job can be planned often."""
-CREDIT_PER_S: Final = 50.0
+CREDIT_PER_S: Final = 400.0
+"""About a twentieth of the time of an interpreted leader on a board."""
 REVISION_SCHEDULES: Final = 4
 """So many schedules are compared when a job is planned again."""
 LARGE_JOB_SCHEDULES: Final = 2
 """The same for any plan of a large job. A plan is one step, in which the leader sends no heartbeat; the other
 strategies have their turns in the job's later plans."""
+UNINFORMED_S: Final = 1.0
+"""Until a task has ended, a job is not revised sooner: that would spend its credit on the same guesses."""
 STIR_S: Final = 0.001
 LOOK_MIN_S: Final = 0.1
 LOOKS: Final = 50
@@ -336,7 +339,8 @@ class Planner:
                 plan.note_lateness(now)
                 self._look_later(course, plan, now)
             is_stale = plan.is_out_of_date(now) or (is_due and plan.is_uncertain)
-            if is_stale and self._can_afford(course, REVISION_SCHEDULES, now):
+            is_informed = course.forecast.count > 0 or now - course.began_at >= UNINFORMED_S
+            if is_stale and is_informed and self._can_afford(course, REVISION_SCHEDULES, now):
                 self._replan(course, now)
 
     def _can_afford(self, course: Course, schedules: int, now: float) -> bool:

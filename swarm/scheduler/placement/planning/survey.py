@@ -38,6 +38,10 @@ OVERRUN: Final = 0.5
 START_MAX_S: Final = 5.0
 """No longer start of an executor is waited for or planned with. It may have included an installation, and a
 node that gets no task never becomes warm."""
+START_GUESS_S: Final = 0.5
+"""Of an executor with an environment, at speed 1, until some node has started one."""
+DOUBT_GUESS: Final = 0.4
+"""Of run times without hints, until a task of the job has ended."""
 ENDLESS: Final = 10.0
 ENDLESS_S: Final = 60.0
 """The same, and the least that is left, for a task of another job of which nothing is known."""
@@ -88,9 +92,11 @@ class Survey:
             self._add_host(worker)
         self._add_flights()
         self._add_works()
+        self.model.doubt = forecast.doubt()
         if self.tasks:
             self._add_starts(environment_number(self.tasks[0].spec.options.environment))
-        self.model.doubt = forecast.doubt()
+            if not forecast.count and self.tasks[0].spec.hints is None:
+                self.model.doubt = DOUBT_GUESS
 
     # Nodes
 
@@ -120,7 +126,8 @@ class Survey:
     def _add_starts(self, environment: int) -> None:
         """Count the cold nodes as busy for as long as the same start took on the warm ones."""
         warm = [worker for worker in self.workers if environment in worker.warm]
-        work_s = min([worker.warm[environment].start_s * worker.speed for worker in warm], default=0.0)
+        guess_s = START_GUESS_S if environment else 0.0
+        work_s = min([worker.warm[environment].start_s * worker.speed for worker in warm], default=guess_s)
         for worker in self.workers:
             host = self.hosts[worker.node]
             if work_s and host.slots and worker.is_cold(environment):
@@ -220,6 +227,7 @@ class Survey:
             item = self._item(inputs[position], inputs[position + 1], producer)
             if item is not None and not (item.users and item.users[-1] is work):
                 item.users.append(work)
+                item.users_s += work.duration_s
                 work.inputs.append(item)
         self.model.edge_count += len(inputs) // 2
         self.model.works.append(work)
@@ -271,6 +279,7 @@ class Survey:
             item = Item(size_bytes, origin, self.ends_s.get(index, 0.0), uses)
             if source.state == DONE:
                 self._add_copies(item, source, output)
+        item.is_shared = len(source.dependents) > 1
         self._items[_key(index, output)] = item
         self.model.items.append(item)
         return item

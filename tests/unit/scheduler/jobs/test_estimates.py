@@ -94,6 +94,15 @@ def test_equal_nodes_do_not_drift_apart_in_a_long_job_and_one_that_slows_down_is
     assert [spread_after_round(3.0) for _ in range(10)][-1] > 2
 
 
+@pytest.mark.parametrize(("load", "expected"), [(0.25, 1.0), (1.0, 4.0)])
+def test_a_node_that_is_faster_only_while_it_is_mostly_idle_is_not_believed(load, expected):
+    estimates, task = Estimates(0.05, 0.0), Task(0, spec())
+    for _ in range(100):
+        estimates.observe_run(task, b"busy", estimates.pace(b"busy"), 4.0, [], 1.0)
+        estimates.observe_run(task, b"other", estimates.pace(b"other"), 1.0, [], load)
+    assert estimates.pace(b"other") / estimates.pace(b"busy") == pytest.approx(expected, rel=0.05)
+
+
 def test_hints_travel_with_the_task_and_make_no_new_kind():
     wishes = [{"expected_s": "2m", "expected_bytes": "1Ki"}, {"expected_bytes": [2e3, 5]}, {}]
     specs = [spec(options=with_tag(make_options(**wish), "a")) for wish in wishes]

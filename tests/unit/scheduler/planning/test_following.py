@@ -60,6 +60,23 @@ def test_a_task_waits_for_the_busy_node_that_has_its_large_input():
     assert env.take(OBJECT_WANTED) == []
 
 
+@pytest.mark.parametrize("shared_bytes", [0, 70_000], ids=["alone", "with an environment"])
+def test_quick_selections_stay_with_their_large_input_although_another_node_is_idle(shared_bytes):
+    env = mesh()
+    for node in (ME, ONE):
+        for is_up in (False, True):
+            env.core.dispatcher.experience.links.set_rate(node, is_up, 1e10)
+    picks = [step(f"pick {number}", 0.3, 10**6, inputs=[0, 1]) for number in range(16)]
+    env.submit(part(step("split", 1, 10**8), step("small", 1, shared_bytes), *picks))
+    first = {given.order.task: given for given in env.take_given(2)}
+    finish(env, first[1], 0.5, shared_bytes)
+    finish(env, first[0], 0.5, 10**8)
+    for _ in picks:
+        (given,) = env.take_given(1)
+        assert given.node == first[0].node
+        finish(env, given, 0.3, 10**6)
+
+
 def test_an_input_is_fetched_ahead_and_measures_the_link():
     env = mesh()
     first = fan_out(env, 10**8, 100)
