@@ -240,6 +240,8 @@ class Trial:
             runs = scripts.runs_in(self.ran.errors, lags_s)
             if self.ran.code == 0 and not runs:
                 harms.append("the standard error of its tasks has not arrived")
+            if self.program.lacks() and "ended without that data" in self.ran.errors:
+                return harms  # results that were made without the laptop's data must not be reused
             if self._edited_at and scripts.STYLES[self.program.runner].is_graph and not self.strikes:
                 self.reruns = scripts.unaffected_reruns(self.program, runs, self._edited_at)
             if repeated := scripts.repeated_without_cause(self.program, runs, self.strikes, self._edited_at):
