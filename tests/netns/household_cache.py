@@ -87,9 +87,16 @@ def runtime_requirements() -> list[str]:
     return ["pip", *(line for line in importlib.metadata.requires("swarm-mesh") if "extra ==" not in line)]
 
 
+def shared_pins() -> Path:
+    """Return a file with the pins that tools/constraints.txt has for the oldest Python, for all of them."""
+    lines = (REPOSITORY / "tools/constraints.txt").read_text().splitlines()
+    text = "".join(f"{line.partition(';')[0]}\n" for line in lines if "python_version >=" not in line)
+    return cached(f"pins-{hashlib.sha256(text.encode()).hexdigest()[:16]}.txt", lambda path: path.write_text(text))
+
+
 def wheels_of(requirements, version: str, is_pinned: bool = True) -> list[Path]:
-    """Return the wheels of requirements and their dependencies, pinned by tools/constraints.txt or not."""
-    constraints = REPOSITORY / "tools/constraints.txt" if is_pinned else Path(os.devnull)
+    """Return the wheels of requirements and their dependencies, with the `shared_pins` or without."""
+    constraints = shared_pins() if is_pinned else Path(os.devnull)
     pool = CACHE / "wheels"
 
     def fetch(listing: Path) -> None:

@@ -22,6 +22,7 @@ from tests.netns.household_cache import (
     install_python,
     python_of,
     runtime_requirements,
+    shared_pins,
     wheels_of,
 )
 
@@ -64,7 +65,7 @@ def windows_python() -> Path:
         packages = folder / "Lib/site-packages"
         pip = [python_of(VERSION), "-I", "-m", "pip", "-qq"]
         target = ["--platform", "win_amd64", "--only-binary=:all:"]
-        pins = ["-f", CACHE / "wheels", "-c", REPOSITORY / "tools/constraints.txt"]
+        pins = ["-f", CACHE / "wheels", "-c", shared_pins()]
         subprocess.run([*pip, "download", "--dest", folder / "wheels", *target, *pins, *wanted], check=True)
         older = ["--no-deps", "--dest", folder / "older", *target, _CRYPTOGRAPHY]
         subprocess.run([*pip, "download", *older], check=True)
