@@ -364,6 +364,11 @@ def complaint_in(pid: int, machine: int, number: int, arguments: list[int]) -> b
         return b""
 
 
+def starts_at_cwd(call: _Call, arguments: list[int]) -> bool:
+    """Return whether a relative path of a call is one in the current directory."""
+    return call.folder < 0 or ctypes.c_int(arguments[call.folder]).value == _AT_FDCWD
+
+
 def only_reads(call: _Call, arguments: list[int]) -> bool:
     """Return whether its registers show that a call changes and starts nothing."""
     if call.flags >= 0 and not call.name:

@@ -58,6 +58,7 @@ from swarm.exec.runtime.templates.handover import Offer, handover
 from swarm.exec.runtime.this_task import show_units
 from swarm.exec.runtime.unfinished.stopping import stoppable
 from swarm.formats.keyed_digests import load_poly1305
+from swarm.serialization.serialize import split_folder
 from swarm.wire.executor_frames import (
     DECLINED,
     DONE,
@@ -307,7 +308,10 @@ class Runner:
             self._outbox.flush()
 
     def _take_over_streams(self) -> None:
-        faulthandler.enable(file=2, all_threads=False)
+        if sys.version_info >= (3, 14):  # the stack of C would push the task's own lines out of its error
+            faulthandler.enable(file=2, all_threads=False, c_stack=False)
+        else:
+            faulthandler.enable(file=2, all_threads=False)
         sys.stdout, sys.stderr = self._texts
         os.register_at_fork(after_in_child=self._on_forked)
 
@@ -448,6 +452,10 @@ class Runner:
                 handover.offer = Offer(
                     attempt.handle, packages.prefix(), patches, packages.fetch, self._outbox.flush
                 )
+        if handover.offer or handover.inherited.handle:  # imports may test names in the folder of the call
+            self._folder.calls.enter()
+            with suppress(OSError):  # loading the function reports it
+                os.chdir(split_folder(attempt.function.read())[1] or ".")
         if POOL_VARIABLE not in os.environ:  # a pool's worker first takes on the settings of its program
             handover.share_imports(
                 imports_of(attempt.function, attempt.payload, inputs) if handover.offer else []

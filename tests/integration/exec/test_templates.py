@@ -13,6 +13,7 @@ from swarm.exec.ipc.environment import Description
 from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation import sandbox
 from swarm.exec.isolation.limits import ISOLATED, Limits
+from swarm.exec.runtime.templates.handover import found_in
 from swarm.serialization.serialize import load_value
 from tests.integration.exec.executor_harness import PATIENCE_S, run_with_pool
 
@@ -184,6 +185,19 @@ def test_an_executor_looks_for_a_project_among_the_folders_of_the_system(tmp_pat
     run_with_pool(tmp_path, test, 0)
 
 
+def test_a_name_that_an_import_tests_is_looked_for_in_the_folder_of_the_call(tmp_path, install):
+    install("a", "V = os.path.exists('a-name')")
+
+    async def test(h):
+        lookups = "__import__('swarm.adapter.workers').adapter.workers.shared_lookups()"
+        ((exists, is_shared, found),) = await values(h, f"m.V, m.PID != os.getpid(), {lookups}", "a")
+        assert (exists, is_shared, found_in([], found, tmp_path)) == (False, True, "")
+        (tmp_path / "a-name").touch()
+        assert found_in([], found, tmp_path) == "a-name exists"
+
+    run_with_pool(tmp_path, test, 0)
+
+
 UNSHARED = [
     "import threading; threading.Thread(target=threading.Event().wait, daemon=True).start()",
     "import random; R = random.Random(1)",
@@ -194,7 +208,7 @@ UNSHARED = [
     "import mmap; M = mmap.mmap(-1, 8)",
     "import logging; logging.basicConfig()",
     "import pkgutil; list(pkgutil.iter_modules())",
-    "import ctypes; ctypes.CDLL(None).access(b'settings.ini', 0)",
+    "import ctypes; ctypes.CDLL(None).open(b'settings.ini', 0)",
     "import ctypes; c = ctypes.CDLL(None); c.srand(c.getpid())",
     "import socket; socket.setdefaulttimeout(500)",
     "import time; os.environ['TZ'] = 'XYZ-9'; time.tzset()",

@@ -137,7 +137,7 @@ class WarmScripts:
         if not (ready := self._ask(Request(settings, (*_CLIENT, *imports.entries())), lines)):
             return command
         line, lookups = ready
-        if found_in(folders, lookups):
+        if found_in(folders, lookups, self._tree.seen_folder):
             return command
         # The script may put any folder of the project into `sys.path` before it imports one of these.
         if lookups.preloaded & self._tree.watcher.files.module_names():

@@ -173,8 +173,8 @@ def await_imports(line: socket.socket, fetch: Callable[[str, str], bool]) -> Loo
     return cast("Lookups | str | None", answer)
 
 
-def found_in(folders: list[str], lookups: Lookups) -> str:
-    """Return what the imports would have found here, with further folders in `sys.path`; "" for nothing."""
+def found_in(folders: list[str], lookups: Lookups, cwd: Path = Path()) -> str:
+    """Return what the imports would have found in a folder, with further ones in `sys.path`; "" for none."""
     modules = (lookups.modules | lookups.preloaded) - {"swarm", "__main__", "sitecustomize", "usercustomize"}
     for folder in filter(os.path.lexists, folders):
         is_listed = Path(folder).is_dir()  # else it is an archive
@@ -186,7 +186,7 @@ def found_in(folders: list[str], lookups: Lookups) -> str:
         for name in [one for one in names if one.endswith((".dist-info", ".egg-info"))]:
             if any([_letters(name).startswith(_letters(one)) for one in lookups.distributions]):
                 return f"the project has {name}"
-    return next((f"{one} exists" for one in lookups.paths if os.path.lexists(one)), "")
+    return next((f"{one} exists" for one in lookups.paths if os.path.lexists(cwd / one)), "")
 
 
 def _letters(name: str) -> str:

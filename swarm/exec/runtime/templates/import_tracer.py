@@ -166,7 +166,7 @@ class _Tracer:
             elif not opens.only_reads(call, arguments):
                 self._judge_effect(pid, path, call.action)
             elif path and path not in self._used:
-                self._judge_read(path, call.action)
+                self._judge_read(path, call.action, opens.starts_at_cwd(call, arguments))
         elif call is not None and name in ("socket", "bind"):  # urllib3 tries out IPv6
             request = opens.Request(pid, machine, 0, call, arguments, b"")
             if request.reaches_network() or request.new_socket() or request.makes_local_datagram_socket():
@@ -197,13 +197,15 @@ class _Tracer:
         elif not (is_bytecode or path.startswith(_WRITABLE)):
             self._refuse(f"it {'starts' if action == opens.RUN else 'changes'} {path}")
 
-    def _judge_read(self, given: str, action: int) -> None:
+    def _judge_read(self, given: str, action: int, starts_at_cwd: bool) -> None:
         path = os.path.normpath(given)
         if f"{path}/".startswith(self._roots):
             if not path.endswith(".pyc") or "/__pycache__/" not in path:
                 self._used.add(path)
         elif path in (PROJECT, "/dev/random", "/dev/urandom"):
             self._tell(SCAN if path == PROJECT else ENTROPY)
+        elif "/" not in given and action == opens.LOOK and starts_at_cwd and not os.path.lexists(path):
+            self._absent.add(path)  # SciPy tests such a name; each fork does so again in its own folder
         elif path[0] != "/" or path.startswith(PROJECT):
             self._refuse(f"it looks for {given} in the project")
         elif not f"{path}/".startswith((*_OF_THE_KERNEL, *_WRITABLE)):

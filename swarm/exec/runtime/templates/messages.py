@@ -71,7 +71,7 @@ class Lookups(NamedTuple):
         preloaded: those that swarm had imported before, which they may have used.
         missing: the modules that were not found, or are mere folders.
         distributions: their names, "" for all.
-        paths: those outside Python's folders, none of which exists.
+        paths: those outside Python's folders, and names in the current directory, none of which exists.
     """
 
     modules: frozenset[str] = frozenset()
