@@ -68,7 +68,7 @@ types: $(VENV)/.dev  ## mypy, strict; and no unlisted use of a name that macOS o
 	$(BIN)/python tools/platform_names.py
 
 contracts: $(VENV)/.dev  ## who may import whom
-	PYTHONPATH=$(ROOT) $(BIN)/lint-imports --config tools/import_contracts.toml --no-cache
+	PYTHONPATH=$(ROOT) $(BIN)/lint-imports tools/import_contracts.toml --no-cache
 
 tidy: $(VENV)/.dev $(VENV)/.swarm  ## names, docstrings, documents
 	$(call run_tests,,$(BIN),tests/test_tidy.py tests/test_repository.py)

@@ -11,6 +11,12 @@ from swarm.formats.terminal import printable, printable_lines
 __all__ = ["absent_text", "counted", "printable", "printable_lines", "seen_text", "state_text"]
 
 
+def common_length(first: bytes, second: bytes) -> int:
+    """Return the number of bytes with which both begin."""
+    differences = (at for at, (one, other) in enumerate(zip(first, second, strict=False)) if one != other)
+    return next(differences, min(len(first), len(second)))
+
+
 def counted(count: int, noun: str) -> str:
     """Return ``1 task`` or ``2 tasks``."""
     return f"{count} {noun}{'' if count == 1 else 's'}"

@@ -6,7 +6,6 @@ import contextlib
 import dataclasses
 import errno
 import importlib
-import io
 import os
 import re
 import secrets
@@ -416,7 +415,7 @@ def write_part(
     name = f"part-{index:05}{suffix}"
     with contextlib.ExitStack() as stack:
         opened = folder.create(name) if isinstance(folder, _MeshFolder) else (folder / name).open("wb")
-        file: io.BufferedIOBase = stack.enter_context(opened)
+        file: Any = stack.enter_context(opened)
         if codec := _codec_of(name):
             file = stack.enter_context(importlib.import_module(codec).open(file, "wb"))
         for chunk in write(records):

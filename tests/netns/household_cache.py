@@ -91,7 +91,9 @@ def shared_pins() -> Path:
     """Return a file with the pins that tools/constraints.txt has for the oldest Python, for all of them."""
     lines = (REPOSITORY / "tools/constraints.txt").read_text().splitlines()
     text = "".join(f"{line.partition(';')[0]}\n" for line in lines if "python_version >=" not in line)
-    return cached(f"pins-{hashlib.sha256(text.encode()).hexdigest()[:16]}.txt", lambda path: path.write_text(text))
+    return cached(
+        f"pins-{hashlib.sha256(text.encode()).hexdigest()[:16]}.txt", lambda path: path.write_text(text)
+    )
 
 
 def wheels_of(requirements, version: str, is_pinned: bool = True) -> list[Path]:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.cli.doctor.sample import DECLINED, HELPERS
+from swarm.cli.text import common_length
 from swarm.client.node_rows import why_unavailable
 from swarm.core.errors import ConfigError
 from swarm.exec.runtime.startup import with_startup
@@ -207,7 +208,7 @@ def _difference(local: dict[str, bytes], remote: dict[str, bytes]) -> str:
         if name not in local or name not in remote:
             return f"{name} is missing" if name in local else f"{name} should not exist"
         if local[name] != remote[name]:
-            at = len(os.path.commonprefix([local[name], remote[name]]))  # noqa: RUF071 - these are no paths
+            at = common_length(local[name], remote[name])
             got, wanted = remote[name][at : at + 24], local[name][at : at + 24]
             return f"{name} has {got!r} at byte {at}, but {wanted!r} on this computer"
     return ""

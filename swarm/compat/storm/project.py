@@ -183,7 +183,7 @@ def _input(bolt: str, stream: Any, grouping: Any) -> Input:
 def _checked(conf: dict[str, Any], owner: str) -> dict[str, Any]:
     """Return options as JSON gives them back, with the defaults in place of null."""
     try:
-        conf = json.loads(json.dumps(conf))
+        conf = dict(json.loads(json.dumps(conf)))
     except (TypeError, ValueError) as error:
         raise ConfigError(f"the options of {owner} must be JSON values: {error}") from None
     conf |= {key: value for key, value in model.DEFAULTS.items() if conf.get(key) is None}

@@ -333,7 +333,8 @@ class Recorder:
             return
         if not self._rounds:
             self._first_at = self._ended_at = current.began_at
-        new = current.to_json(seconds) | {"serial_s": round(max(current.began_at - self._ended_at, 0.0), 4)}
+        new = current.to_json(seconds)
+        new["serial_s"] = round(max(current.began_at - self._ended_at, 0.0), 4)
         self._ended_at = now
         self._opaque |= current.traffic.opaque
         if current.traffic.has_unnamed_reads(sum(new["counts"])):

@@ -267,7 +267,7 @@ def test_matrix_market_as_scipy_reads_it(symmetry, form, read):
     file = io.BytesIO()
     stored = matrix if form == "dense" else scipy.sparse.coo_array(matrix)
     scipy.io.mmwrite(file, stored, field=None if form == "dense" else form, symmetry=symmetry)
-    theirs = scipy.sparse.coo_array(scipy.io.mmread(io.BytesIO(file.getvalue()))).toarray()
+    theirs = scipy.sparse.coo_array(scipy.io.mmread(io.BytesIO(file.getvalue()), spmatrix=False)).toarray()
     edges = {at: {to: one for to, one in enumerate(row, 1) if one} for at, row in enumerate(theirs, 1)}
     assert read(file.getvalue()) == read(file.getvalue(), directed=True) == edges
 

@@ -402,7 +402,8 @@ def f(): return [str(error) for error in ERRORS], ERRORS[0].step
 
 
 def test_errors_are_not_given_to_their_init_again(tmp_path: Path) -> None:
-    assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'", "(1, 2)"], 3)
+    both = str(type("Both", (ValueError, OSError), {})(1, 2))  # which depends on the version of Python
+    assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'", both], 3)
 
 
 INSIDE = """

@@ -109,7 +109,7 @@ def test_the_disk_is_asked_whether_it_ignores_case(monkeypatch):
     write({"1": "", "photo": ""})
     assert Workspace().header.folds_case == Path("PHOTO").exists()
     lstat = os.lstat
-    monkeypatch.setattr(os, "lstat", lambda path: lstat(str(path).replace("PHOTO", "photo")))
+    monkeypatch.setattr(os, "lstat", lambda path, **more: lstat(str(path).replace("PHOTO", "photo"), **more))
     assert Workspace().header.folds_case
 
 

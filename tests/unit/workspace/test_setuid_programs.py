@@ -30,6 +30,7 @@ def run(folder, line):
     )
 
 
+@pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this build of Python cannot make the proxy")
 def test_a_setuid_program_has_its_rights_and_nothing_is_repeated(tmp_path):
     if os.geteuid() or os.statvfs(tmp_path).f_flag & os.ST_NOSUID:
         pytest.skip("making a setuid program needs root")

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.jobs.following.repeated_errors import TASK_FOLDER
+from swarm.cli.text import common_length
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.following.terminal import OutputTaker
@@ -67,5 +67,5 @@ def _repeats(own: bytearray, attempts: dict[int, bytearray]) -> tuple[bool, int]
         return False, 0
     text = TASK_FOLDER.sub(b"", own)
     pairs = [[text, TASK_FOLDER.sub(b"", other)] for other in attempts.values() if other is not own]
-    same = max([len(os.path.commonprefix(pair)) for pair in pairs])  # noqa: RUF071 - these are no paths
+    same = max([common_length(*pair) for pair in pairs])
     return same == len(text), text.count(b"\n", 0, same)

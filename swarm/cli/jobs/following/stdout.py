@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.shared import complain
+from swarm.cli.text import common_length
 from swarm.client.management.queries import PAST_ALL_TASKS, asker, task_rows
 from swarm.client.management.result_files import writing_into
 from swarm.client.management.results import Result, list_results, open_snapshot
@@ -157,7 +158,7 @@ class ScriptOutput:
         """Print what is new or different of the true output from an offset on; return where it ends."""
         for data in pieces:
             if not data.startswith(known := self._read(offset, len(data))):
-                at = offset + len(os.path.commonprefix([known, data]))  # noqa: RUF071 - they are no paths
+                at = offset + common_length(known, data)
                 line = self._read(max(at - _LINE_BYTES_MAX, 0), min(at, _LINE_BYTES_MAX)).rpartition(b"\n")[2]
                 if self._read(self._size - 1, 1) != b"\n":
                     self._print(b"\n")

@@ -32,7 +32,7 @@ from swarm.client.management.results import (
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
 from swarm.trees.originals import UNRELOCATED
-from swarm.trees.walk import listed
+from swarm.trees.walk import listed as listed_names
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -192,7 +192,7 @@ class Delivery:
 
         found = {name for saver in (self._tree, self._folder) if saver for name in saver.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
-            what = f"in {listed(names, 3)}, tasks left {UNRELOCATED}"
+            what = f"in {listed_names(names, 3)}, tasks left {UNRELOCATED}"
             complain(f"{what}; --allow-missing accepts the results as they are")
         return names
 
