@@ -307,8 +307,8 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     assert len(laptop.files("out")) == 2 * 197
     good = [(number, name) for number, name in enumerate(texts, 1) if number not in (8, 100, 200)]
     out, err = laptop.run("logs", job)
-    assert out == "".join(f"{name} | {number}\n" for number, name in good)
-    assert err.splitlines() == [f"{name} | note {number}" for number, name in enumerate(texts, 1)]
+    assert out == "".join(f"in/{name} | {number}\n" for number, name in good)
+    assert err.splitlines() == [f"in/{name} | note {number}" for number, name in enumerate(texts, 1)]
     ran.unlink()
     mended.touch()
     out, err = laptop.run("retry", job, "--save", "out")
@@ -316,4 +316,4 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     assert sorted(ran.read_text().split()) == ["100", "200", "8"]
     assert out.split() == [str(number) for number in range(1, 201)]
     made = {path: data for path, data in laptop.files("out").items() if path.endswith(".up")}
-    assert made == {f"{name}/{name[:-4]}.up": text.upper().encode() for name, text in texts.items()}
+    assert made == {f"in_{name}/in/{name[:-4]}.up": text.upper().encode() for name, text in texts.items()}

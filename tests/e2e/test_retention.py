@@ -22,17 +22,17 @@ def wait_archived(node, job):
 
 
 @pytest.mark.slow
-def test_an_archived_job_is_fetched_retried_and_removed(host):
+def test_an_archived_job_is_fetched_retried_and_removed(host, tmp_path):
     words = (*ALONE, "--cores", "1", "--keep", KEEP)
     nodes = [host.node(name, *words, "--port", str(free_port())) for name in "ab"]
     nodes[1].join(nodes[0].join("--new")["invitation"])
     leader = wait_for(lambda: agreed_leader(nodes), 60.0, "two nodes that agree")
     (left,) = [node for node in nodes if node.name != leader]
     laptop = Laptop(host, left)
-    line = f"echo note $0 >&2; [ $0 != 2 -o -e {host.folder}/mended ] && head -c ${{0}}00000 /dev/zero > f"
+    line = f"echo note $0 >&2; [ $0 != 2 -o -e {tmp_path}/mended ] && head -c ${{0}}00000 /dev/zero > f$0"
     job = job_in(laptop.run("map", "--range", "1-3", "--", "sh", "-c", line, "{}", code=1)[1])
     logs = laptop.run("logs", job)
-    assert logs[1] == "1 | note 1\n2 | note 2\n2 | note 2\n3 | note 3\n"  # the other node has tried 2
+    assert logs[1] == "1 | note 1\n2 | note 2\n3 | note 3\n"
     wait_archived(left, job)
     for node in nodes:
         node.kill()
@@ -44,10 +44,10 @@ def test_an_archived_job_is_fetched_retried_and_removed(host):
     assert laptop.run("logs", job) == logs
     assert "3 | note 3" in laptop.run("attach", job, "--save", "out", code=1)[1]
     assert {path: len(data) for path, data in laptop.files("out").items() if data} == {
-        "1/f": 100_000,
-        "3/f": 300_000,
+        "f1": 100_000,
+        "f3": 300_000,
     }
-    (host.folder / "mended").touch()
+    (tmp_path / "mended").touch()
     err = laptop.run("retry", job, "--save", "out")[1]
     assert "runs 1 of 3 tasks again" in err
     assert "remove that job first" in laptop.run("rm", job, code=1)[1]
@@ -71,7 +71,7 @@ def test_a_full_store_drops_fetched_results_and_keeps_older_ones_that_nobody_has
     wait_for(lambda: saved not in [row["job"] for row in node.ask("jobs")], 60.0, "room")
     assert "had been fetched, and the store of a was full" in laptop.run("results", saved, code=1)[1]
     laptop.run("results", detached, "--save", "out")
-    assert len(laptop.files("out")["1/f"]) == 3_200_000
+    assert len(laptop.files("out")["f"]) == 3_200_000
 
 
 GRAPH = """

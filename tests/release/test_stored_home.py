@@ -123,7 +123,7 @@ def test_a_stored_home_opens_and_finishes(stored):
     node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
     # A session is named after its script, and may be dropped a minute after its end.
     kept = {name for name in jobs if ".py" not in name}
-    wait_for(lambda: kept <= {job["name"] for job in node.ask("jobs")}, what="the jobs after a restart")
+    wait_for(lambda: kept <= {job["name"] for job in node.ask("jobs")}, what=f"{kept} after a restart")
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
 
 
