@@ -14,7 +14,7 @@ from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, names_in, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
-from swarm.workspace.paths import MADE_AS_PARENT, UNOBSERVED, quick_real_path, real_path
+from swarm.workspace.paths import BASE_PREFIXES, MADE_AS_PARENT, UNOBSERVED, quick_real_path, real_path
 from swarm.workspace.tracing.trace import Trace
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
@@ -304,7 +304,7 @@ def only_overwrites(thread: int) -> bool:
 
 def installation() -> tuple[str, ...]:
     """Return the beginnings of the paths of this node's system and Python."""
-    return (*_INSTALLED, f"{sys.prefix}/", f"{sys.base_prefix}/")
+    return (*_INSTALLED, f"{sys.prefix}/", *[f"{prefix}/" for prefix in BASE_PREFIXES])
 
 
 def absolute(given: str, path: str) -> str:

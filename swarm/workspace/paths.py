@@ -17,6 +17,8 @@ from typing import Final, final
 
 from swarm.trees.layout import FOLDERS_VARIABLE, optional
 
+BASE_PREFIXES: Final = (sys.base_prefix, os.path.realpath(sys.base_prefix))
+"""Where Python is installed. pyenv and Homebrew name it by a link, while its libraries load by real paths."""
 LASTING_VARIABLE: Final = "SWARM_LASTING_FOLDER"
 """Tells the command of a schedule or service its folder, where unsent files look like placeholders."""
 TREE_PREFIX: Final = "workspace-"

@@ -32,6 +32,7 @@ from swarm.workspace.opens import (
     given_path,
     only_reads,
 )
+from swarm.workspace.paths import BASE_PREFIXES
 from swarm.workspace.recorder import IMPORT_MARKS, Recorder
 
 T = TypeVar("T")
@@ -122,7 +123,7 @@ class Tracer:
             "/usr/lib/",
             "/usr/share/",
             f"{sys.prefix}/lib/",
-            f"{sys.base_prefix}/lib/",
+            *[f"{prefix}/lib/" for prefix in BASE_PREFIXES],
         }
         apart = [one for one in places if not any([f"{root}/".startswith(one) for root in roots])]
         self._libraries = tuple(map(os.fsencode, apart))

@@ -16,7 +16,7 @@ from typing import Final, Protocol, final
 
 from swarm.trees.layout import is_within, steps_to
 from swarm.workspace.opens import LIST, NETWORK, READ_LINK, RUN, WHERE, Request
-from swarm.workspace.paths import scratch_of
+from swarm.workspace.paths import BASE_PREFIXES, scratch_of
 
 ANCESTORS: Final = "ancestors"
 """The folder in the executor's scratch folder that has those empty folders."""
@@ -24,7 +24,7 @@ ANCESTORS: Final = "ancestors"
 
 def python_folders() -> list[str]:
     """Return the folders of this Python and of swarm, which may lie in the project on the client's node."""
-    return [sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__]
+    return [sys.prefix, *BASE_PREFIXES, *sys.modules["swarm"].__path__]
 
 
 class PathRules(Protocol):

@@ -27,6 +27,7 @@ from swarm.exec.runtime.templates.messages import (
 from swarm.exec.runtime.templates.registry import REFUSAL_S, Status
 from swarm.serialization.modules.leading_imports import carry_out
 from swarm.workspace.observer import installation
+from swarm.workspace.paths import BASE_PREFIXES
 
 IDLE_S: Final = 60.0
 """How long a template stays after its last fork has ended."""
@@ -137,12 +138,13 @@ class Template(abc.ABC):
                         self._checks.check()
         except BaseException as error:  # the executor meets it again, and tells its task
             self._refuse(f"it raises {error!r}")
+        libraries = [f"{prefix}/lib/" for prefix in (sys.prefix, *BASE_PREFIXES)]
         for path in used - self._versions.keys():
             # swarm only adds to a virtual environment, and nothing that an import has asked for before.
             version, prefix = _version(path), self._settings.prefix
             if (version and stat.S_ISREG(version[0])) or not (prefix and path.startswith(prefix)):
                 self._versions[path] = version
-            is_of_system = not path.startswith((*folders, f"{sys.prefix}/lib/", f"{sys.base_prefix}/lib/"))
+            is_of_system = not path.startswith((*folders, *libraries))
             if is_of_system and not os.path.lexists(path):  # a client's project may be at /usr/src/app
                 self._absent.add(path)
         for folder, finder in list(sys.path_importer_cache.items()):

@@ -164,7 +164,8 @@ def _log_writes(log: str, root: str) -> None:
 
 def _log_misses(log: str) -> None:
     node_home = os.path.normpath(log.replace(f"{FOLDER}/{MISSES}", "../.."))
-    folders = (node_home, sys.prefix, os.path.realpath(sys.prefix), sys.base_prefix, "/proc", "/dev")
+    prefixes = (sys.prefix, sys.base_prefix)
+    folders = (node_home, *prefixes, *map(os.path.realpath, prefixes), "/proc", "/dev")
     own = tuple([f"{folder}/" for folder in folders])
 
     def on_event(event: str, args: tuple[Any, ...]) -> None:
