@@ -291,7 +291,9 @@ class CallRecords:
             visited.add(id(variables))
             is_new = is_importing and type(variables.get("__spec__")) is ModuleSpec  # not yet watched
             if name in self._uses.sources and not is_new:
-                found += [value for key, value in variables.copy().items() if key not in _OF_PYTHON]
+                values = [value for key, value in variables.copy().items() if key not in _OF_PYTHON]
+                # A package gets its submodule only after that import has been reported.
+                found += [value for value in values if type(value) is not ModuleType]
                 own.add(name)
         for item in found:
             kind = type(item)
