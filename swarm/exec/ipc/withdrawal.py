@@ -43,6 +43,8 @@ def end_withdrawal(home: Path) -> None:
 
 def end_start(home: Path) -> None:
     """On the node: forget who has got an executor's first task, once the executor has seen that."""
+    if os.path.isdir(home / START):  # noqa: PTH112 - a Path may raise
+        _remove(home / STOP)  # the task has announced its stop, and tasks behind it may begin at once
     _remove(home / START)
 
 

@@ -10,6 +10,7 @@ import pytest
 import trio
 
 from swarm.exec.ipc.environment import Description
+from swarm.exec.ipc.node_requests import is_stop_announced
 from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation import sandbox
 from swarm.exec.isolation.limits import ISOLATED, Limits
@@ -122,6 +123,7 @@ def test_a_task_that_was_withdrawn_before_the_handover_does_not_run(tmp_path, in
         ran = tmp_path / "ran"
         await h.failure(h.call(eval, f"open({str(ran)!r}, 'w').close()", {"m": Module("a")}))
         assert not ran.exists()
+        assert not is_stop_announced(home)
         assert await h.value(h.call(eval, "m.PID != m.os.getpid()", {"m": Module("a")}))
 
     run_with_pool(tmp_path, test)
