@@ -146,8 +146,8 @@ def _size_of(path: Any) -> int:
 def _module_bytes(names: list[str]) -> int:
     """Return what was read to import some modules."""
     modules = [vars(one) for one in map(sys.modules.get, names) if type(one) is type(sys)]
-    paths = [(one["__cached__"], one.get("__file__")) for one in modules if one.get("__cached__")]
-    return sum([_size_of(cached) or _size_of(source) for cached, source in paths])
+    specs = [spec for one in modules if getattr(spec := one.get("__spec__"), "cached", None)]
+    return sum([_size_of(spec.cached) or _size_of(spec.origin) for spec in specs if spec])
 
 
 def _mapped_files() -> set[str]:

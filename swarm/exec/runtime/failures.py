@@ -7,6 +7,7 @@ import operator
 import pickle
 import re
 import traceback
+import warnings
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final
@@ -118,7 +119,9 @@ def _text_of(error: BaseException) -> str:
 
 def _traceback_text(error: BaseException) -> str:
     try:
-        lines = traceback.format_exception(type(error), error, _user_frames(error.__traceback__))
+        # Python 3.15 warns of modules that came by value, and the user's filters may make that an error.
+        with warnings.catch_warnings(action="ignore"):
+            lines = traceback.format_exception(type(error), error, _user_frames(error.__traceback__))
     except Exception:  # likewise, of any error in the chain
         return f"{type_name_of(error)}: its traceback cannot be printed\n"
     return _ends("".join(lines), TRACEBACK_SIZE_MAX)
