@@ -98,7 +98,7 @@ def test_a_script_does_in_added_folders_what_it_does_at_home(laptop, home, is_de
 def test_a_plain_submit_leaves_the_folders_alone(laptop, home):
     line = "echo 1 > own; echo 2 > $0/2024/a.jpg"
     laptop.run("submit", "--save", "out", "--command", "--", "sh", "-c", line, str(home / "Pictures"))
-    assert tree("out/sh") == {"own": "1\n", "_parent/Pictures/2024/a.jpg": "2\n"}
+    assert tree("out") == {"own": "1\n", "_parent/Pictures/2024/a.jpg": "2\n"}
     assert (home / "Pictures/2024/a.jpg").read_text() == "a"
 
 

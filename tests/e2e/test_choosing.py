@@ -23,7 +23,10 @@ FILES = {
     "a.log": "2\n1\n",
     "b.log": "4\n3\n",
     "train.py": "import sys\nopen(f'model-{sys.argv[1]}', 'w').write(sys.argv[1])",
-    "cells.py": "import sys, IPython\nlist(map(IPython.InteractiveShell.instance().run_cell, sys.argv[1:]))",
+    "cells.py": (  # as the manual says, the functions of cells need forked workers
+        "import multiprocessing, sys, IPython\nmultiprocessing.set_start_method('fork')\n"
+        "list(map(IPython.InteractiveShell.instance().run_cell, sys.argv[1:]))"
+    ),
     "Makefile": "all: a.sorted b.sorted\n%.sorted: %.log\n\tsort $< > $@\n",
     "tests/test_a.py": "import primes\ndef test(): assert primes.count_primes(0) == 2262",
     "tests/test_b.py": "def test(): assert open('b.log').read()",

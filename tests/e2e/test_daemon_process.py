@@ -56,7 +56,7 @@ def join(home: Path, invitation: str, **wishes: Any) -> Started:
 BROKEN = """
 import sys
 from swarm.daemon.api.server import LocalApi
-def deep(*anything): return deep(*anything)
+def deep(*anything): return deep()
 LocalApi._request = deep
 from swarm.daemon.daemon import main
 sys.exit(main(sys.argv[1:]))

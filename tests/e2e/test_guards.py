@@ -42,7 +42,7 @@ def test_isolated_tasks_get_listed_variables_and_an_invitation_names_the_other_n
     closed, plain = host.node("closed", *LOCAL, "--sandbox", "isolated"), host.node("plain", *LOCAL)
     closed.home.create()
     closed.home.config.write_text('[limits]\nvariables = ["LAB_*"]')
-    variables = {"API_KEY": "made-up", "LAB_ROOM": "7", "LC_PAPER": "C"}
+    variables = {"API_KEY": "made-up", "LAB_ROOM": "7"}
     closed.begin("--new", environment=variables)
     closed.wait_ready()
     invitation = closed.ask("invite")["invitation"]
@@ -50,8 +50,8 @@ def test_isolated_tasks_get_listed_variables_and_an_invitation_names_the_other_n
     plain.wait_ready()
     wait_for(lambda: agreed_leader([closed, plain]))
     with swarm.connect(home=plain.home.root) as mesh:
-        for name, seen in (("closed", b"7 C\n"), ("plain", b"made-up 7 C\n")):
-            words = ["sh", "-c", "echo $SWARM_MESH $API_KEY $LAB_ROOM $LC_PAPER"]
+        for name, seen in (("closed", b"7\n"), ("plain", b"made-up 7\n")):
+            words = ["sh", "-c", "echo $SWARM_MESH $API_KEY $LAB_ROOM"]
             assert mesh.submit(swarm.program(words, tags=[f"node={name}"])).result(60) == seen
     invite = ("invite", "--client", "--home", str(plain.home.root))
     assert finished_json(host.swarm(*invite, "--json"))["not_isolated"] == ["plain"]

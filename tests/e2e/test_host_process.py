@@ -23,12 +23,14 @@ import cloudpickle, joblib, numpy
 sys.path.insert(0, os.path.dirname(__file__))
 from project import Row, locked
 
+CACHES = ("__slotnames__", "__doc__")  # Python fills them in at their first use
+
 def state():
     return {
         "registry": cloudpickle.list_registry_pickle_by_value(),
         "pickle of a local class": cloudpickle.dumps(Row),
         "reducers": dict(cloudpickle.Pickler.dispatch_table),
-        "class": {name: value for name, value in vars(Row).items() if name != "__slotnames__"},
+        "class": {name: value for name, value in vars(Row).items() if name not in CACHES},
         "aliases": [name for name in sys.modules if name.startswith("math.")],
         "environment": dict(os.environ),
         "places": (os.getcwd(), list(sys.path)),

@@ -74,7 +74,7 @@ def test_a_program_that_uses_ptrace_starts_again_untraced(laptop):
     assert flags_in(later[1]) == ["--with", ".git"]
 
 
-def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monkeypatch, capfd):
+def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monkeypatch):
     write({"photos/1.jpg": "", "code/job.py": "import os; os.path.exists(os.pardir + '/PHOTOS'.lower())"})
     monkeypatch.chdir("code")
     done = subprocess.run(
@@ -83,9 +83,9 @@ def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monk
         check=True,
     )
     assert flags_in(done.stderr.decode()) == ["--with", photos := f"{laptop.project}/photos"]
-    with swarm.connect(workspace=True) as mesh:
-        assert mesh.submit(os.system, f"test -d {photos}").result()
-    assert f"workspace=[{photos!r}]" in capfd.readouterr().err
+    with swarm.connect() as mesh, pytest.raises(swarm.TaskFailed) as failed:
+        mesh.submit(os.system, f"test -d {photos}").result()
+    assert f"workspace=[{photos!r}]" in str(failed.value)
 
 
 def observed(mesh, code):

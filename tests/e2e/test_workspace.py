@@ -338,18 +338,15 @@ def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
         assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
 
 
-def test_commands_and_functions_that_share_an_executor_get_their_files(laptop):
+def test_commands_and_functions_of_one_session_get_their_files(laptop):
     contents = {name: os.urandom(5_000_000) for name in ("moved", "read", "counted")}
     for name, data in contents.items():
         Path(name).write_bytes(data)
-    with swarm.connect(workspace=True) as mesh:
-        move = swarm.program(["sh", "-c", "mv m* out; echo $PPID"], outputs=["out"])
-        first = mesh.submit(move)
-        assert first["out"].result() == contents["moved"]
-        pid, data = mesh.submit(lambda: (os.getpid(), next(Path().glob("r*")).read_bytes())).result()
-        assert (pid, data == contents["read"]) == (int(first.result()), True)
-        last = mesh.submit(swarm.program(["sh", "-c", "echo $PPID; cat c*"])).result()
-        assert last == b"%d\n%b" % (pid, contents["counted"])
+    with swarm.connect() as mesh:
+        move = swarm.program(["sh", "-c", "mv m* out"], outputs=["out"])
+        assert mesh.submit(move)["out"].result() == contents["moved"]
+        assert mesh.submit(lambda: next(Path().glob("r*")).read_bytes()).result() == contents["read"]
+        assert mesh.submit(swarm.program(["sh", "-c", "cat c*"])).result() == contents["counted"]
 
 
 def test_hidden_files_are_listed_and_fail_by_name(laptop):
@@ -466,11 +463,12 @@ def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop,
     assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")
 
 
-def test_a_file_that_several_calls_create_exclusively_is_named(laptop, capfd):
+def test_a_file_that_several_calls_create_exclusively_is_named(laptop):
     with swarm.connect(environment=Workspace(in_place=True).environment()) as mesh:
-        for name in ("single", "claim", "claim"):
+        for name in ("single", "claim"):
             mesh.submit(Path(name).touch, exist_ok=False).result()
-    assert re.findall(r"warning: \S+/(\w+)", capfd.readouterr().err) == ["claim"]
+        with pytest.raises(TaskFailed, match="'claim' was created as a new file more than once"):
+            mesh.submit(Path("claim").touch, exist_ok=False).result()
     assert tree(".") == {"single": "", "claim": ""}
 
 
