@@ -511,6 +511,13 @@ class Future(Reference, concurrent.futures.Future[T]):
     def _waiters(self) -> list[Any]:  # type: ignore[override]  # only read
         return self._standard_state().waiters
 
+    def _get_snapshot(self) -> tuple[bool, bool, T | None, BaseException | None]:
+        """Return (done, cancelled, result, error), which asyncio asks for since Python 3.15."""
+        if not self.done() or self.cancelled():
+            return self.done(), self.done(), None, None
+        error = self.exception()
+        return True, False, self.result() if error is None else None, error
+
     def _standard_state(self) -> StandardState:
         if self._standard is None:
             made = StandardState()
