@@ -211,7 +211,7 @@ def _is_name(name: str) -> bool:
 def waiting_places(memory_bytes: int) -> int:
     """Return how many tasks may wait for others on a node that offers so much memory: 4 to 768.
 
-    Each is a process with up to 35 MB of its own (Python 3.15), a watcher of 12 MB, and a session with the node,
-    which serves 1,000 of those.
+    Each is a process with up to 35 MB of its own (Python 3.15), a watcher of 12 MB, and a session with
+    the node, which serves 1,000 of those.
     """
     return min(max(memory_bytes // (50 * 1024 * 1024), 4), 768)

@@ -82,7 +82,8 @@ def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monk
         capture_output=True,
         check=True,
     )
-    assert flags_in(done.stderr.decode()) == ["--with", photos := f"{laptop.project}/photos"]
+    photos = f"{laptop.project}/photos"
+    assert flags_in(done.stderr.decode()) == ["--with", photos]
     with swarm.connect() as mesh, pytest.raises(swarm.TaskFailed) as failed:
         mesh.submit(os.system, f"test -d {photos}").result()
     assert f"workspace=[{photos!r}]" in str(failed.value)

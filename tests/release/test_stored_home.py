@@ -121,7 +121,7 @@ def test_a_stored_home_opens_and_finishes(stored):
         recorder.ask(home, "stop")
 
     node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
-    # A session is named after its script or holds its finished calls, and may be dropped a minute after its end.
+    # A session may be dropped a minute after its end. Most are named after their scripts.
     kept = {name for name in jobs if ".py" not in name and name != "finished calls"}
     wait_for(lambda: kept <= {job["name"] for job in node.ask("jobs")}, what=f"{kept} after a restart")
     assert saved_result(node, "finished") == bytes(range(256)) * 8192

@@ -132,7 +132,7 @@ def test_no_memory_is_lent_while_another_node_will_have_some():
 
 
 def test_tasks_that_wait_for_their_client_leave_their_cores_only_to_other_jobs():
-    env, parked = boards(cores=2.0), []
+    env, parked = boards(cores=2.0, memory=1024 * MB), []
     env.submit(bag(50))
     while given := env.take_given():
         for one in given:
