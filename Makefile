@@ -15,6 +15,8 @@ MAKEFLAGS += --no-builtin-rules --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE
 
 PYTHON ?= python3
+# The lowest versions of the libraries have no builds for a new Python.
+OLDEST_PYTHON ?= $(firstword $(wildcard /usr/bin/python3.11) python3.11)
 VENV ?= .venv
 PURE ?= $(VENV)-pure
 LOWEST ?= $(VENV)-lowest

@@ -28,6 +28,7 @@ $(PURE)/.docs: $(PURE)/.runtime
 	@$(PURE_BIN)/python $(PIP) install --no-compile -c tools/constraints.txt -r $(PURE)/requirements.txt
 	@touch $@
 
+$(LOWEST)/.made: override PYTHON := $(OLDEST_PYTHON)
 $(LOWEST)/.dev: $(LOWEST)/.made pyproject.toml tools/constraints.txt tools/requirements.py
 	@echo "installing the lowest allowed versions into $(LOWEST)"
 	@$(LOWEST)/bin/python tools/requirements.py --lowest runtime sensors qr joblib dask > $(LOWEST)/requirements.txt
