@@ -31,6 +31,7 @@ from swarm.workspace.manifest import (
     Entry,
 )
 from swarm.workspace.paths import is_filled
+from swarm.workspace.secret_marks import marked_secrets
 
 WITHHELD_ENTRIES_MAX: Final = 20_000
 """Of one withheld folder. A larger one has no names inside, and looking into it fails the task."""
@@ -364,12 +365,14 @@ class Capture:
         for name in closed if folder.public_count > 0 else ():
             if listing[name].state not in WITHHELD and composed(name) not in self._rules.named:
                 listing[name] = listing[name]._replace(state=PRIVATE)
-        for name in [] if self._rules.is_on_node else self._may_be_secret(listing):
+        for name in self._may_be_secret(listing):
             if listing[name].size and not listing[name].state and composed(name) not in self._rules.named:
                 listing[name] = listing[name]._replace(state=ON_OPEN)
 
     def _may_be_secret(self, listing: dict[str, Entry]) -> list[str]:
         """Return the names that look like credentials, and the settings files with a password."""
+        if self._rules.is_on_node:
+            return marked_secrets(self._root, listing)
         found = named_like_secrets(listing)
         if self._unread_count > 0 and len(listing) <= _SETTINGS_COUNT_MAX:
             names = [

@@ -26,11 +26,13 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
     ON_DEMAND,
+    ON_OPEN,
     UNASKED_BYTES_MAX,
     WITHHELD,
     Entry,
     smallest_first,
 )
+from swarm.workspace.secret_marks import mark_secret
 
 if TYPE_CHECKING:
     from swarm.workspace.cache import ContentCache
@@ -434,6 +436,8 @@ class Tree:
             self.placeholders[status.st_ino] = name
             self._inodes[name] = status.st_ino
             self._device = status.st_dev  # on overlayfs, that of the folders differs
+            if entry.state == ON_OPEN:
+                mark_secret(self.root, status)
             if entry.state == AHEAD:
                 self.fill(path, status)
             elif is_needed:

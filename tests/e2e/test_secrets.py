@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+import swarm
+from swarm.workspace.manifest import ON_DEMAND, ON_OPEN
 from tests.canaries import canaries_below, canaries_in, new_canary
 from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
 
@@ -221,3 +223,17 @@ def test_mpirun_sends_a_secret_only_to_a_rank_that_opens_it(project):
     project.write({"read.sh": "cat .env; echo new > made"})
     assert canaries[".env"] in project.run("mpirun", "-n", "1", "sh", "read.sh").out
     assert ((project.folder / "made").read_text(), canaries.on_nodes()) == ("new\n", [".env"])
+
+
+def test_a_client_in_a_task_knows_which_placeholders_may_be_secrets(tmp_path, monkeypatch):
+    def states():
+        from swarm.workspace.project import Workspace
+
+        return {name: one.state for name, one in Workspace(live=True).entries().items()}
+
+    monkeypatch.chdir(tmp_path)
+    for name, text in {"credentials.json": "[]", "db.yaml": "password: hunter22\n", "a.yaml": "a: 1"}.items():
+        Path(name).write_text(text)
+    with swarm.local(1) as mesh:
+        found = mesh.submit(states).result(120)
+    assert found == {"credentials.json": ON_OPEN, "db.yaml": ON_OPEN, "a.yaml": ON_DEMAND}

@@ -46,6 +46,7 @@ SHRUNK = (
     "map-boards/each hard-link:beside cp:beside",
     "submit/loop same-time keep-time clear-first chmod-folder write-path",
     "mended/imap write append",
+    "mended/recycled/fork exit-status:beside-absolute:rare",
     "detached/loop print-table write:ignored +offline",
     "flow/split/new-input write chmod-folder",
 )
