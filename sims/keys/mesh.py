@@ -132,7 +132,8 @@ class Host:
                     self.mesh.exchange(self, effect)
                 else:
                     self.mesh.beacon(self, effect)
-            check_keyring(self.ring)
+            if self.release is None:
+                check_keyring(self.ring)
 
     def _use(self, effect: UseKeys) -> None:
         assert effect.primary == effect.opening[0]

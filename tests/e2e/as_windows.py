@@ -39,7 +39,8 @@ def _socket_pair(pair=socket.socketpair, family=socket.AF_UNIX):
 
 
 if __name__ == "__main__":
-    import ctypes  # noqa: F401 - these ask os.name which system this is
+    import asyncio  # noqa: F401 - these ask os.name which system this is
+    import ctypes  # noqa: F401
     import tempfile  # noqa: F401
     import uuid  # noqa: F401
 
@@ -49,6 +50,7 @@ if __name__ == "__main__":
             module.select = types.SimpleNamespace(**vars(select))
     trio.run(trio.sleep, 0)
     socket.socketpair = _socket_pair
+    os.process_cpu_count = os.cpu_count  # the one for Linux needs sched_getaffinity
     shutil.os = types.SimpleNamespace(**vars(os))  # it has ways of its own on Windows
     sys.modules.update(dict.fromkeys(MODULES.split()))
     for module, names in NAMES.items():

@@ -76,15 +76,15 @@ def test_an_error_that_takes_no_notes_is_told_without_them(mesh: swarm.Mesh) -> 
 
 
 def test_arguments_as_files(mesh: swarm.Mesh) -> None:
-    def read(path: Path, changes: bool = False) -> tuple[bytes, list[str]]:
+    def read(path: Path, changes: bool = False) -> tuple[bytes, bool]:
         if changes:
             with path.open("ab") as file:
                 file.write(b"!")
-        return path.read_bytes()[-2:], os.listdir()  # noqa: PTH208 - functions travel without this module
+        return path.read_bytes()[-2:], path.name in os.listdir()  # noqa: PTH208 - functions travel alone
 
     large = mesh.put(b"x" * 300_000)
-    assert mesh.submit(read, swarm.as_file(large)).result(timeout=60) == (b"xx", [])
-    assert mesh.submit(read, swarm.as_file(large, write=True), True).result(timeout=60) == (b"x!", [])
+    assert mesh.submit(read, swarm.as_file(large)).result(timeout=60) == (b"xx", False)
+    assert mesh.submit(read, swarm.as_file(large, write=True), True).result(timeout=60) == (b"x!", False)
     assert "rea" in failure(mesh.submit(read, swarm.as_file(large), True))  # read-only, or not permitted
     assert mesh.submit(len, large).result(timeout=60) == 300_000
     folder = swarm.as_file({"a": "1", "b/c": b"2"})

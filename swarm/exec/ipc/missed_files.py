@@ -33,6 +33,8 @@ DOUBT, UNASKED, GUESS = range(3)
 """Why a note has a finding: it differs, the client could not be asked, or a task's text names it."""
 _FINDING: Final = "\1"
 _LEFT: Final = "left {} on the node"
+_NO_FILE: Final = "/<unknown>"
+"""Python tries to open this while it formats a traceback."""
 _RETELL_S: Final = 60.0
 """A job's log keeps only its newest part."""
 _PATTERN_BYTES_MAX: Final = 48_000
@@ -67,7 +69,7 @@ class MissNotes:
         new, room = [], _PATTERN_BYTES_MAX
         for pattern in patterns:
             key, size = pattern.partition("\0")[0], len(json.dumps(pattern)) + 2
-            if key not in self._told and size <= room:
+            if key not in self._told and size <= room and not key.endswith(_NO_FILE):
                 self._told.add(key)
                 new.append(pattern)
                 room -= size

@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
+from swarm import __version__
 from swarm.adapter import confinement, workers
 from swarm.adapter.traces import MISSING, judge
 from swarm.pools.calls import Conflict, NeedsClient, NeedsRerun, UnfitNode, run_calls, run_until
@@ -432,6 +433,8 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
 
 
 def _unfit(error: BaseException, worker: _Worker | None) -> UnfitNode:
+    if isinstance(error, ModuleNotFoundError) and str(error.name).startswith("swarm."):
+        return UnfitNode(f"it has swarm {__version__}; install that release on this computer too")
     minor = worker._state.minor if worker else sys.version_info.minor
     cure = f"; if it needs your Python, run `swarm upgrade --python 3.{minor}`"
     return UnfitNode(f"it fails there with {error!r}{cure * (minor != sys.version_info.minor)}")
