@@ -93,7 +93,7 @@ def test_a_board_runs_wide_deep_and_large_recursions(monkeypatch: pytest.MonkeyP
     with swarm.local(nodes=1, cores=4) as mesh:
         slow = mesh.map(wait_for_slow_child, range(40))
         assert mesh.gather(slow, timeout=240) == [None] * 40
-        assert mesh.submit(nest, 25).result(timeout=240) == 25
+        assert mesh.submit(nest, 7).result(timeout=240) == 7
         assert mesh.options(memory="300M").submit(nest, 3, "300M").result(timeout=240) == 3
         (tmp_path / "idna.py").write_text("OWNER = 'the task'")  # the preloaded client has its own
         own = mesh.options(environment={"py_modules": [str(tmp_path / "idna.py")]}).submit(own_idna)

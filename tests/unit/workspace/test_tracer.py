@@ -120,7 +120,8 @@ while input("."):
     ) as child:
 
         def states():
-            return {one.read_text().split()[2] for one in Path(f"/proc/{child.pid}/task").glob("*/stat")}
+            threads = Path(f"/proc/{child.pid}/task").glob("*/stat")
+            return {one.read_text().rpartition(")")[2].split()[0] for one in threads}
 
         try:
             for _ in range(4):
