@@ -5,8 +5,9 @@
 
 `open` is three nodes of one slot, without quotas or a limit on the link. `alone` is `hobby` without boards.
 `python` and `submit` are swarm's two ways. Dask runs in the same namespaces and quotas, with its scheduler on
-the laptop. Ray runs only in `open`, as three nodes on the laptop's loopback. Peers are up only during their
-own runs, and every system has its packages in place before its first.
+the laptop. Ray runs only in `open`, as three nodes on the laptop's loopback. The systems take turns in
+each round, since the machine's speed drifts. Peers are up only during their own turns, and every system has
+its packages in place before its first run.
 
 Each run is appended to the file `--out`, and the ratios at the end are those of all runs in it, so a
 benchmark can be run in parts. The exit code is 1 if an answer differs from another; no time is judged.
@@ -16,6 +17,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import itertools
 import json
 import os
 import signal
@@ -305,13 +307,12 @@ def main():
         for name in given.houses:
             with Race(name, given.systems, given.release) as house:
                 house.start()
-                for system in given.systems:
+                for _, system in itertools.product(range(given.rounds), given.systems):
                     with house.system(system):
                         for graph in given.graphs:
-                            for _ in range(given.rounds):
-                                line = json.dumps(house.race(graph, system))
-                                print(line, file=out, flush=True)
-                                print(line.replace('"', ""), flush=True)
+                            line = json.dumps(house.race(graph, system))
+                            print(line, file=out, flush=True)
+                            print(line.replace('"', ""), flush=True)
     return not report([json.loads(line) for line in given.out.read_text().splitlines()])
 
 
