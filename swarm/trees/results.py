@@ -8,17 +8,31 @@ import stat
 from collections.abc import Callable, Container, Mapping
 from functools import partial
 from pathlib import Path
-from typing import final
+from typing import NamedTuple, final
 
 from swarm.trees.attributes import inherit_attributes
-from swarm.trees.changes import has_changed_since, version_at, version_of
+from swarm.trees.changes import Version, has_changed_since, version_at, version_of
 from swarm.trees.hard_links import try_link
 from swarm.trees.headers import HEAD_BYTES, repeated_header
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, REPLACED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter, append_once, is_equal
+
+
+class Turn(NamedTuple):
+    """The place of a task in a local run of its job, which takes the tasks in their order."""
+
+    job: str
+    task: int
+
+
+class _Written(NamedTuple):
+    """A file that a task has written without regard to its earlier content."""
+
+    turn: Turn
+    version: Version | None
 
 
 @final
@@ -37,6 +51,7 @@ class ResultWriter:
     Attributes:
         faults: by name, why a saved file is not what a local run would have left, with the cure.
         begun: the files to which tasks have appended from their first byte on.
+        scratch: the files that a task with a later `Turn` may overwrite, and one with an earlier turn leaves.
     """
 
     def __init__(
@@ -58,6 +73,7 @@ class ResultWriter:
         self._extended: dict[str, object] = {}
         self.faults: dict[str, str] = {}
         self.begun: set[Path] = set()
+        self.scratch: dict[Path, _Written] = {}
         self._unsent: set[str] = set()
         self._caches: set[str] = set()
 
@@ -70,6 +86,7 @@ class ResultWriter:
         deletes: bool = True,
         is_forced: Callable[[str], bool] = lambda _name: False,
         keep: Callable[[Path], object] | None = None,
+        turn: Turn | None = None,
     ) -> list[Path]:
         """Apply the changes of a task, and return where its files are.
 
@@ -82,6 +99,7 @@ class ResultWriter:
             deletes: whether to delete what the task has deleted.
             is_forced: whether a name replaces any file but that of another task.
             keep: is called with each file before it is deleted, or replaced by other content.
+            turn: of the task. Without it, the versions of several tasks are saved side by side.
 
         Raises:
             OSError: a file cannot be saved, which it names. It stays as it was, the others are saved,
@@ -102,7 +120,8 @@ class ResultWriter:
                         name, entry.status.st_mode & 0o777 or 0o777, originals.get(name) == NEW_MODE
                     )
                 else:
-                    saved.append(self._put(entry, label, key, originals.get(name), is_forced(name)))
+                    put = partial(self._put, entry, label, key, originals.get(name), is_forced(name))
+                    saved.append(self._in_turn(entry, originals.get(name), turn, put))
             except OSError as error:
                 errors.append(naming(error, self._root / name))
 
@@ -149,6 +168,25 @@ class ResultWriter:
                     spare.append(name.removesuffix("CACHEDIR.TAG"))
                 self._caches.add(name)
         return [one for one in entries if not one.name.startswith(tuple(spare))]
+
+    def _in_turn(
+        self, entry: Entry, original: Original | None, turn: Turn | None, put: Callable[[], Path]
+    ) -> Path:
+        """Save a file. Of the versions that tasks have each written from scratch, the last task's stays."""
+        if turn is None or (original is not None and original.change != REPLACED):
+            return put()
+        target = self._writer.place(entry.name)
+        rival = self.scratch.get(target)
+        if rival is None or rival.turn.job != turn.job or rival.version != version_at(target):
+            saved = put()
+        elif rival.turn.task > turn.task:
+            return target
+        else:
+            self._before_change(target)
+            saved = self._writer.replace(entry.path, entry.name)
+        if saved == target:
+            self.scratch[target] = _Written(turn, version_at(target))
+        return saved
 
     def _put(self, entry: Entry, label: str, key: str, original: Original | None, is_forced: bool) -> Path:
         """Move a task's file or link into the folder, or add what the task appended; return where it is."""

@@ -136,6 +136,11 @@ class TreeWriter:
             self._say(f"{reason}; the version of {label} is in {target}{more}")
         return target
 
+    def replace(self, path: Path, name: str) -> Path:
+        """Move a file or link to its place, whoever has written what is there, and return that place."""
+        self._written.pop(self.place(name), None)
+        return self.put(path, name, guard=lambda _place: "")
+
     def _follow_renaming(self, link: Path, name: str) -> None:
         """Point a link at the name that its target has on this disk."""
         goal = posixpath.normpath(posixpath.join(posixpath.dirname(name), link.readlink().as_posix()))

@@ -201,17 +201,16 @@ def test_pytest_under_a_map_leaves_one_cache(laptop):
         assert [path.name for path in Path().rglob("nodeids*")] == ["nodeids"]
 
 
-def test_files_are_changed_in_place_and_nothing_is_overwritten_by_another_task(laptop):
+def test_files_are_changed_in_place_as_by_a_loop(laptop):
     write({"d/1/a": "one\n", "d/2/a": "two\n"})
     Path("d/1/a").chmod(0o600)
     os.utime("d/1/a", (1e9, 1e9))
     script = 'stat -c "%n %Y" "$1"; echo more >> "$1"; cp "$1" "$1.bak"; echo "$1" > log'
-    out, err = laptop.run("map", "d/1/a", "d/2/a", "--", "sh", "-c", script, "sh", "{}")
+    out, _ = laptop.run("map", "d/1/a", "d/2/a", "--", "sh", "-c", script, "sh", "{}")
     assert out.startswith("d/1/a 1000000000\nd/2/a ")
     assert tree("d/1") == {"a": "one\nmore\n", "a.bak": "one\nmore\n"}
     assert Path("d/1/a").stat().st_mode & 0o777 == 0o600
-    assert sorted(path.read_text() for path in Path().glob("log*")) == ["d/1/a\n", "d/2/a\n"]
-    assert "several tasks wrote log" in err
+    assert [path.read_text() for path in Path().glob("log*")] == ["d/2/a\n"]
     before = tree("d")
     laptop.run("map", "d/1/a", "d/2/a", "--save", "again", "--", "sh", "-c", 'echo last >> "$0"')
     assert tree("again/d") == {"1/a": "one\nmore\nlast\n", "2/a": "two\nmore\nlast\n"}

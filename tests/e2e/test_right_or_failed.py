@@ -123,8 +123,10 @@ with swarm.connect() as mesh:
 """
 
 
-@pytest.mark.parametrize("form", ["graph", "futures"])
-def test_unordered_tasks_that_build_on_one_file_fail(typed, form):
+@pytest.mark.parametrize(
+    "start", ["python job.py graph", "python job.py futures", "swarm submit job.py -- futures"]
+)
+def test_unordered_tasks_that_build_on_one_file_fail(typed, start):
     typed("echo 0 > count", job=UNORDERED)
     for work, file in [
         ("lock", "taken"),
@@ -132,8 +134,36 @@ def test_unordered_tasks_that_build_on_one_file_fail(typed, form):
         ("counter", "count"),
         ("first_copy", "first"),
     ]:
-        assert f"{file!r}" in typed(f"python job.py {form} {work}", 1).stderr.splitlines()[-1]
-    typed(f"rm -f rows*.db; python job.py {form} harmless")
+        errors = typed(f"{start} {work}", 1).stderr.splitlines()
+        assert f"{file!r}" in [line for line in errors if not line.startswith("swarm: ")][-1]
+    typed(f"rm -f rows*.db; {start} harmless")
+
+
+SCRATCH = """
+import pathlib, time, swarm
+def work(number):
+    time.sleep([0.6, 0, 0][number])
+    pathlib.Path("tmp.txt").write_text(f"{number}\\n")
+    return pathlib.Path("tmp.txt").read_text()
+with swarm.connect() as mesh:
+    print(*mesh.gather([mesh.submit(work, number) for number in range(3)]), sep="", end="")
+"""
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "python job.py",
+        "swarm submit job.py",
+        "swarm map --range 0-2 -- sh -c '[ {} = 0 ] && sleep 2; echo {} > tmp.txt; cat tmp.txt'",
+    ],
+)
+def test_of_a_scratch_file_the_last_task_s_version_stays(typed, line):
+    for _ in range(2):  # the second run finds the file
+        done = typed(line, job=SCRATCH)
+        assert done.stdout == "0\n1\n2\n"
+        assert "several" not in done.stderr
+        assert typed("cat tmp*; echo old > tmp.txt").stdout == "2\n"
 
 
 def test_futures_that_wait_for_each_other_may_update_a_file(typed):

@@ -13,10 +13,8 @@ from __future__ import annotations
 import threading
 from collections import deque
 from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
-from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import unsaved_error
 from swarm.client.specs.allowed_misses import refuse_faults
 from swarm.client.specs.environments import with_variables
@@ -29,9 +27,22 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob, Update
     from swarm.client.specs.own_folder import OwnFolder
-    from swarm.workspace.steps.layers import Change
 
 _OF_STEPS: Final = {PASSES_FILES_VARIABLE: "1", AS_SUBMITTED_VARIABLE: "1"}
+
+
+class _Version(NamedTuple):
+    """What a task has left at a name.
+
+    Attributes:
+        task_count: of the job when it was saved; later tasks see it.
+        is_update: whether it depends on what the task has found there.
+    """
+
+    task: int
+    task_count: int
+    digest: bytes
+    is_update: bool
 
 
 @final
@@ -47,7 +58,7 @@ class ReturnedFiles:
         self._behind_saved: set[int] = set()  # tasks that have a saved layer, or descend from one that has
         self._unclaimed: dict[int, list[Output]] = {}  # of tasks that a restarted script has yet to submit
         self._writers: set[int] = set()
-        self._saved: dict[str, tuple[int, int, bytes]] = {}  # writer, count of tasks then, and digest
+        self._saved: dict[str, _Version] = {}
         self._waiting: deque[tuple[Update, dict[int, list[Output]]]] = deque()
         self._lock = threading.Lock()
         self._saving = threading.Lock()
@@ -142,30 +153,42 @@ class ReturnedFiles:
 
     def _save(self, task: int, outputs: list[Output]) -> None:
         from swarm.workspace.steps import layers  # most futures write no file
+        from swarm.workspace.steps.records import step_records_untrusted
         from swarm.workspace.steps.unpacking import apply_changes
 
-        job = self._job
-        layer = outputs[-2].data or job.mesh.fetch_output(job.job, task, len(outputs) - 2)[0]
+        layer = self._fetched(task, outputs, len(outputs) - 2)
+        (record,) = step_records_untrusted(self._fetched(task, outputs, len(outputs) - 1))
         with self._lock:
             self._behind_saved |= _reachable(task, self._children, self._behind_saved)
         faults: list[str] = []
         with self._saving:
             for name, changes in sorted(layers.combined(layers.layer_untrusted(layer)).items()):
                 if changes[0].kind in (layers.FILE, layers.LINK, layers.REMOVED):
-                    name = self._place_for(task, name, changes[0])  # noqa: PLW2901
+                    count = self._job.builder.task_count()
+                    version = _Version(task, count, changes[0].digest, record.builds_on(name))
+                    rival = self._rival(name, version)
+                    if rival is not None and (rival.is_update or version.is_update):
+                        faults.append(
+                            f"{self._job.task_name(task)!r} and another task have each built on {name!r} "
+                            "without the other's changes; wait for one first, or pass its future as an argument"
+                        )
+                    if rival is not None and rival.task > task:  # a local run leaves the last task's
+                        continue
+                    self._saved[name] = version
                 faults += apply_changes(self._own.root / name, changes)
         refuse_faults(faults)
 
-    def _place_for(self, task: int, name: str, change: Change) -> str:
-        """Return another name for a file if a task that this one could not see has saved its own there."""
-        writer, count, digest = self._saved.get(name, (task, 0, b""))
-        if task < count and digest != change.digest and writer not in _reachable(task, self._parents, set()):
-            path = Path(name)
-            beside = path.with_name(f"{path.stem}.{task}{path.suffix}").as_posix()
-            say(f"swarm: warning: several tasks have written {name!r}; one version is saved as {beside!r}\n")
-            return beside
-        self._saved[name] = (task, self._job.builder.task_count(), change.digest)
-        return name
+    def _fetched(self, task: int, outputs: list[Output], number: int) -> bytes:
+        return outputs[number].data or self._job.mesh.fetch_output(self._job.job, task, number)[0]
+
+    def _rival(self, name: str, version: _Version) -> _Version | None:
+        """Return the version that is saved at a name, if it matters and the task of a new one could not see it."""
+        saved = self._saved.get(name)
+        if saved is None or version.task >= saved.task_count:
+            return None
+        if saved.digest == version.digest and not version.is_update:
+            return None
+        return None if saved.task in _reachable(version.task, self._parents, set()) else saved
 
 
 def _is_long(row: Any) -> bool:

@@ -166,7 +166,7 @@ class SessionFiles:
                     return arrived[own[-1]].error
                 if error is None and (fitting := [one for one in own if one[2] == is_done]):
                     if held is None:
-                        self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}")
+                        self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}", (job, task))
                     elif is_done and not held.is_discarded:
                         held.hold(arrived[fitting[-1]].whole())
                         del arrived[fitting[-1]]
@@ -194,7 +194,16 @@ class SessionFiles:
     def _unsaved_among(self, job: str, tasks: list[int]) -> Exception | None:
         return next((self._unsaved[job, one] for one in tasks if (job, one) in self._unsaved), None)
 
-    def _commit(self, workspace: Workspace, incoming: IncomingWrites, label: str, key: str) -> None:
+    def _commit(
+        self,
+        workspace: Workspace,
+        incoming: IncomingWrites,
+        label: str,
+        key: str,
+        turn: tuple[str, int] | None = None,
+    ) -> None:
+        from swarm.trees.results import ResultWriter, Turn  # it loads SQLite
+
         staged = incoming.whole()
         names, originals = [one.name for one in staged.entries()], staged.originals
         whole = [
@@ -203,13 +212,13 @@ class SessionFiles:
         own = [one for one in names if not os.path.lexists(workspace.top / one)]
         own += [one for one in whole if originals[one].is_at(workspace.top / one)]
         if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
-            from swarm.trees.results import ResultWriter  # it loads SQLite
-
             writer = ResultWriter(workspace.top, say_line, before_change=workspace.preserve)
-            writer.begun = self._writers.get(workspace, writer).begun
+            earlier = self._writers.get(workspace, writer)
+            writer.begun = earlier.begun
+            writer.scratch = earlier.scratch
             self._writers[workspace] = writer
         workspace.has_edits |= bool(originals)
-        self._writers[workspace].commit(staged, label, key)
+        self._writers[workspace].commit(staged, label, key, turn=turn and Turn(*turn))
         faults = self._writers[workspace].take_faults(self._written.get(workspace, ()))
         for name in {*whole}.difference(own):
             is_of_task = workspace.header.layout.own_name(name) in self._written.get(workspace, ())

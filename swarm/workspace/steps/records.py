@@ -69,6 +69,11 @@ class StepRecord(NamedTuple):
     is_serial: bool = False
     claimed: tuple[str, ...] = ()
 
+    def builds_on(self, name: str) -> bool:
+        """Return whether it has read the file that it was given at a name, or would not have replaced one."""
+        seen = self.seen.get(name)
+        return name in self.claimed or bool(seen and seen.is_read and seen.version)
+
 
 def packed_records(records: list[StepRecord]) -> bytes:
     """Return the bytes of an output; b"" for no records."""

@@ -6,7 +6,7 @@ import functools
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.shared import complain
 from swarm.client.management.result_files import file_name, output_path, stage_result, writing_into
@@ -14,6 +14,9 @@ from swarm.client.management.results import CREATED, Result
 from swarm.trees.changes import version_at
 from swarm.trees.layout import PARENT, from_result_name, is_within
 from swarm.trees.staging import Staged
+
+if TYPE_CHECKING:
+    from swarm.trees.results import Turn
 
 
 @final
@@ -65,7 +68,10 @@ class ResultTree:
         Raises:
             StorageError: the directory cannot be written.
         """
+        from swarm.trees.results import Turn
+
         outside: dict[str, Path] = {}
+        turn = Turn("", result.order)  # also the results of earlier tries have their place in this job
 
         def unless_outside(name: str) -> str:
             if result.role == CREATED and (path := self._place_outside(name, result.origins)):
@@ -83,10 +89,11 @@ class ResultTree:
                 keep=self._originals.keeper(result, staged.doubts) if is_users else None,
                 deletes=is_users,
                 is_forced=lambda _name: not is_users,
+                turn=turn,
             )
         self.faults.update(self._writer_for(self._root).faults)
         if outside:
-            self._save_outside(result, outside)
+            self._save_outside(result, outside, turn)
         self.unrelocated.update(map(from_result_name, staged.unrelocated))
 
     def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
@@ -111,7 +118,7 @@ class ResultTree:
                 return path
         return None
 
-    def _save_outside(self, result: Result, places: dict[str, Path]) -> None:
+    def _save_outside(self, result: Result, places: dict[str, Path], turn: Turn) -> None:
         top = Path(
             os.path.commonpath([*places.values(), *[Path(origin).parent for origin in result.origins]])
         )
@@ -123,6 +130,7 @@ class ResultTree:
                 file_name(result.name),
                 f"{result.job.hex()} {result.task}",
                 keep=self._originals.keeper(result, staged.doubts),
+                turn=turn,
             )
         self.faults.update(self._writer_for(top).faults)
 
