@@ -301,14 +301,26 @@ with swarm.connect(workspace=True) as mesh:
     for _ in range(2):
         print(mesh.run_graph(graph).results(return_exceptions=True)["width"])
 """
+WIDTH_OF_FUTURES = WIDTH.replace(
+    'run_graph(graph).results(return_exceptions=True)["width"]', "submit(width).result()"
+)
 
 
 @OTHER_PATH
-def test_a_library_keeps_no_settings_of_an_earlier_program(both):
+@pytest.mark.parametrize("script", [WIDTH, WIDTH_OF_FUTURES], ids=["graph", "futures"])
+def test_a_library_keeps_no_settings_of_an_earlier_program(both, script):
     laptop, _ = both
     for width in (7.0, 8.0, 9.0):
-        write({"dag.py": WIDTH, "matplotlibrc": f"lines.linewidth: {width}"})
+        write({"dag.py": script, "matplotlibrc": f"lines.linewidth: {width}"})
         assert laptop.run("python", "dag.py")[0].split() == [str(width)] * 2
+
+
+@OTHER_PATH
+def test_the_clients_settings_are_found_where_it_keeps_them(both, monkeypatch):
+    laptop, _ = both
+    write({"dag.py": WIDTH, "../settings/matplotlib/matplotlibrc": "lines.linewidth: 6"})
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("../settings").resolve()))
+    assert laptop.run("python", "dag.py")[0].split() == ["6.0"] * 2
 
 
 @OTHER_PATH

@@ -70,3 +70,11 @@ def test_commands_read_the_table(project):
     assert "reused 1 of 1" in project.run("submit", "flow.toml").err
     project.write({"pyproject.toml": "[tool.swarm]\nwiht = []\n"})
     assert "did you mean 'with'?" in project.run("map", "--range=1", "--", "true", code=2).err
+
+
+def test_a_map_reuses_results_only_for_the_duration_of_the_table(project):
+    def drawn(duration):
+        project.write({"pyproject.toml": f'[tool.swarm]\nreuse = "{duration}"\n'})
+        return project.run("map", "--range=1", "--", "sh", "-c", "od -An -N8 -tx8 /dev/urandom").out
+
+    assert drawn("1h") == drawn("1h") != drawn("1ms")

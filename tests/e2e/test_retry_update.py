@@ -43,10 +43,10 @@ class Project:
         (self._programs / name).write_text(f"#!/bin/sh\n{text}\n")
         (self._programs / name).chmod(0o755)
 
-    def run(self, *words, code=0, stdin=""):
+    def run(self, *words, code=0, stdin="", cwd=None):
         command = [sys.executable, "-m", "swarm", *words]
         done = subprocess.run(
-            command, cwd=self.folder, input=stdin, capture_output=True, text=True, check=False
+            command, cwd=cwd or self.folder, input=stdin, capture_output=True, text=True, check=False
         )
         assert done.returncode == code, done.stderr
         return Ran(done.stdout, done.stderr)

@@ -86,6 +86,23 @@ def test_each_run_is_a_job_that_builds_on_the_last(project, name):
     assert names == {"pyproject.toml", ".gitignore", "docs", "private", "night.py", "out", "lines.txt"}
 
 
+def test_a_script_in_a_subfolder_has_the_project_around_it(project, name):
+    script = """
+import glob, swarm
+def count():
+    print(len(glob.glob("../docs/*")), file=open("../counts.txt", "a"))
+    return open("../docs/b.txt").read()
+with swarm.connect() as mesh:
+    print(mesh.submit(count).result(), file=open("words.txt", "w"))
+"""
+    project.write({**FILES, "scripts/night.py": script})
+    project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py", cwd=project.folder / "scripts")
+    printed(project, name, "exited with 0", 2)
+    project.run("results", name)
+    assert re.fullmatch(r"(2\n){2,}", (project.folder / "counts.txt").read_text())
+    assert (project.folder / "scripts/words.txt").read_text() == "three\n"
+
+
 def test_runs_append_to_a_log_that_was_not_sent(project, name):
     script = """
 import logging, networkx, swarm

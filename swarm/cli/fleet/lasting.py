@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
 import shlex
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.fleet.scheduled_runs import submit_run_command, submitting_words
+from swarm.cli.fleet.scheduled_runs import project_of_runs, submit_run_command, submitting_words
 from swarm.cli.jobs.detached.schedule_jobs import SUBMITS, forget_runs
 from swarm.cli.shared import (
     C,
@@ -76,11 +77,8 @@ def command_options(command: C) -> C:
     return with_options(options, command)
 
 
-def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, Any]]:
-    """Return the command, and the options of the process that runs it."""
-    from swarm.client.project.options import project_options
-    from swarm.fleet.commands import Command
-    from swarm.folders import LastingFolder
+def _check_command(name: str, words: tuple[str, ...]) -> None:
+    """Raise UsageError for a name or a command that cannot work."""
     from swarm.registry.records import BadService, check_id
 
     try:
@@ -89,7 +87,6 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
         raise click.UsageError(
             f"{name!r} is not a valid name; write 1 to 30 characters, no spaces, ':', '/' or a leading '.'"
         ) from None
-    words = given["command"]
     if not words or not words[0]:
         raise click.UsageError("name a command after --, for example: -- sh -c 'date >> dates'")
     program = words[0]
@@ -97,17 +94,25 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     if len(words) == 1 and " " in program and not shutil.which(program):
         raise click.UsageError(f"no shell splits the command, so write: -- sh -c {shlex.quote(program)}")
     _check_operators(words)
+
+
+def _read_command(given: dict[str, Any], root: Path) -> tuple[Command, dict[str, Any]]:
+    """Return the command and the options of its process, given the folder that it takes along."""
+    from swarm.client.project.options import project_options
+    from swarm.fleet.commands import Command
+    from swarm.folders import LastingFolder
+
     project = project_options(given["shared"], given["env"])
     given["shared"] = [*given["shared"], *map(Path, project.with_words())]
     variables = {**project.variables, **variables_in(given["env"])}
     # The command may be a client, whose own tasks then get the same.
     reuse = given.get("reuse") is not False and (project.reuse or bool(given.get("reuse")))
-    shared = [os.path.relpath(path) for path in given["shared"] if absolute(path).is_relative_to(Path.cwd())]
+    shared = [os.path.relpath(path, root) for path in given["shared"] if absolute(path).is_relative_to(root)]
     env = [f"{name}={value}" for name, value in variables.items()]
     variables |= project.as_variable({"with": shared, "env": env, "reuse": reuse})
     tags = list(given["tag"]) or project.task_defaults.get("tags")
     options = {"tags": tags, "cpus": given["cpus"], "memory": given["memory"]}
-    command = Command(list(words), variables, LastingFolder())
+    command = Command(list(given["command"]), variables, LastingFolder())
     return command, {key: value for key, value in options.items() if value}
 
 
@@ -127,9 +132,16 @@ def _check_operators(words: tuple[str, ...]) -> None:
 
 
 def _add_files(
-    opened: Mesh, namespace: str, name: str, command: Command, options: dict[str, Any], given: dict[str, Any]
+    opened: Mesh,
+    namespace: str,
+    name: str,
+    command: Command,
+    options: dict[str, Any],
+    given: dict[str, Any],
+    root: Path,
+    needed: Sequence[Path] = (),
 ) -> list[bytes]:
-    """Add the files of a command to its options, and return its Python sources.
+    """Add the files of a command to its options, named from `root` on, and return its Python sources.
 
     Raises:
         UsageError: they would replace those of another command that runs.
@@ -143,15 +155,17 @@ def _add_files(
     from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given["env"])
-    workspace = Workspace(detached=True, relocate=False)
-    for path in given["shared"]:
-        workspace.add(path)
-    workspace.scan(command.argv, given["env"])
+    shared = [absolute(path) for path in given["shared"]]
+    with contextlib.chdir(root):
+        workspace = Workspace(detached=True, relocate=False)
+        for path in [*shared, *needed]:
+            workspace.add(path)
+        workspace.scan(command.argv, given["env"])
     named = list(workspace.selection.files)
     selection = workspace.snapshot(MANIFEST)
     sources = list(workspace.python_sources().values())
     if namespace == schedules.NAMESPACE and any(map(imports_swarm, sources)):
-        selection.files.update(library_snapshot(sources, map(Path, given["shared"])))
+        selection.files.update(library_snapshot(sources, shared))
     click.get_current_context().meta["workspace"] = workspace  # that file goes with it
     if selection.files:
         here = readable(str(Path.cwd()))
@@ -168,7 +182,7 @@ def _add_files(
                         f"rename the file, or end {row['name']!r} first"
                     )
         meta = {"files": digests, "folder": here, "snapshot": time.strftime("%Y-%m-%d %H:%M")}
-        variables = {OWNER_VARIABLE: f"{namespace}/{name}", PROJECT_VARIABLE: here}
+        variables = {OWNER_VARIABLE: f"{namespace}/{name}", PROJECT_VARIABLE: readable(str(root))}
         options.update(environment=selection.environment({"env_vars": variables}), meta=meta)
     for line in workspace.report():
         complain(line)
@@ -176,13 +190,14 @@ def _add_files(
 
 
 def _as_submission(
-    name: str, command: Command, words: list[str], options: dict[str, Any], given: dict[str, Any]
+    name: str, command: Command, words: list[str], options: dict[str, Any], given: dict[str, Any], root: Path
 ) -> Command:
     """Return the command that submits a script. Its limits move from the options to that job."""
     limits = [f"--{key}={options.pop(key)}" for key in ("cpus", "memory") if key in options]
     limits += [f"--tag={tag}" for tag in given["tag"]]
     options["meta"] |= {"command": shlex.join(command.argv), SUBMITS: True}
-    return command._replace(argv=["swarm", "cron", "submit", "--", name, *limits, *words])
+    start = Path.cwd().relative_to(root).as_posix()
+    return command._replace(argv=["swarm", "cron", "submit", f"--start={start}", "--", name, *limits, *words])
 
 
 def _start(
@@ -309,11 +324,13 @@ def add_command(
     from swarm.fleet.watching import first_reports, runners
 
     schedule = schedule_of(expression, time_zone, late)
-    command, options = _read_command(name, given)
+    _check_command(name, given["command"])
     with connect(given["home"], given["mesh"], "swarm cron") as opened:
-        sources = _add_files(opened, NAMESPACE, name, command, options, given)
+        root, needed = (Path.cwd(), []) if each else project_of_runs(opened, given["command"])
+        command, options = _read_command(given, root)
+        sources = _add_files(opened, NAMESPACE, name, command, options, given, root, needed)
         if not each and (words := submitting_words(opened, command.argv, sources)):
-            command = _as_submission(name, command, words, options, given)
+            command = _as_submission(name, command, words, options, given, root)
         is_new = not (
             given.get("is_refresh") or any([row["name"] == name for row in runners(opened, NAMESPACE)])
         )
@@ -444,9 +461,10 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
     from swarm.fleet.services import NAMESPACE, Service, run
     from swarm.fleet.watching import first_reports, runners, stop
 
-    command, options = _read_command(name, given)
+    _check_command(name, given["command"])
+    command, options = _read_command(given, Path.cwd())
     with connect(given["home"], given["mesh"], "swarm service") as opened:
-        _add_files(opened, NAMESPACE, name, command, options, given)
+        _add_files(opened, NAMESPACE, name, command, options, given, Path.cwd())
         sent = options.get("meta", {}).get("files", {})
         service = Service(name, command, port, max(delay, 0.1), options)
         pid = _start(opened, NAMESPACE, name, options, given, lambda: run(opened, service, each))

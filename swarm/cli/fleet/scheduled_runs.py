@@ -11,6 +11,7 @@ import os
 import re
 import signal
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -49,11 +50,31 @@ def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]
     return [*words[:count], "--", *words[count:]]
 
 
+def project_of_runs(opened: Mesh, argv: Sequence[str]) -> tuple[Path, list[Path]]:
+    """Return the folder that the lasting folder stands for, and the files to send from it in any case.
+
+    A script in a subfolder gets the project around it, as under `swarm submit`. Other commands get the
+    current folder.
+    """
+    from swarm.workspace.folders.added import project_around
+    from swarm.workspace.project import Workspace
+
+    if (project := project_around(Path.cwd())) is not None:
+        workspace = Workspace(detached=True, relocate=False)
+        workspace.scan(argv)
+        named = list(workspace.snapshot().files.values())
+        if submitting_words(opened, argv, workspace.python_sources().values()):
+            # By that file the run's own submission finds the project.
+            return project, [project / "pyproject.toml", *map(Path.absolute, named)]
+    return Path.cwd(), []
+
+
 @click.command("submit", hidden=True, context_settings={"allow_interspersed_args": False})
+@click.option("--start", default=".", help="The subfolder in which it starts.")
 @click.argument("name")
 @click.argument("words", nargs=-1, type=click.UNPROCESSED)
 @click.pass_context
-def submit_run_command(ctx: click.Context, name: str, words: tuple[str, ...]) -> int:
+def submit_run_command(ctx: click.Context, start: str, name: str, words: tuple[str, ...]) -> int:
     """On a node: submit a run of the schedule NAME, and wait for it."""
     from swarm.cli.submit.command import submit_command
 
@@ -63,6 +84,7 @@ def submit_run_command(ctx: click.Context, name: str, words: tuple[str, ...]) ->
             if row["state"] not in ENDED:  # its client was lost, and runs must not overlap
                 with contextlib.suppress(SwarmError):  # it has just ended
                     opened.call("cancel", {"job": row["job"]})
+    os.chdir(start)
     options = ["--no-stdin", f"--name={name} {os.environ[DUE_VARIABLE]}", *words]
     with submit_command.make_context("submit", options, ctx) as inner:
         return int(submit_command.invoke(inner))

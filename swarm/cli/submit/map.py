@@ -115,6 +115,8 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     Standard output is printed in input order. Failed tasks do not stop the others; they are listed at the end
     and the exit code is 1.
     """
+    from swarm.client.project.options import project_options
+
     args = with_project(MapArguments(**values), bool(values["workspace"] or values["working_dir"]))
     verbatim = args.verbatim
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
@@ -129,6 +131,8 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     if args.reuse and not (args.workspace or args.working_dir):
         raise click.UsageError("--reuse and --rerun need to see what tasks read; leave out --no-workspace")
     options = task_options(args)
+    if args.reuse and isinstance(duration := project_options().reuse, str):
+        options["reuse"] = duration
     has_columns = bool(lists) or args.colsep is not None or args.is_csv
     rows, names = _rows(args, lists)
     template = Template(

@@ -166,6 +166,8 @@ class MapReuse:
     def plan(self, forced: Collection[int]) -> Plan:
         """Return what runs; raises SwarmError if an update would apply a change twice."""
         earlier = EarlierRuns([], set())
+        if any([spec.options.reuse_s > 0 for spec in self._specs]):  # the age of each run counts
+            earlier.rows.update({row["job"]: row for row in self._mesh.jobs()})
         for key, run in self._finished.items():
             earlier.by_key[key].append(Run(run.task, {}, False, {}))
             earlier.names[run.results[0].name] = ""

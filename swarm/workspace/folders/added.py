@@ -77,12 +77,8 @@ class AddedFolders:
         self.places[real] = is_argument and self.places.get(real, True)
 
     def add_project_around(self) -> None:
-        """Add the nearest folder above with a ``pyproject.toml``, unless `root` is no part of its sources."""
-        folder = project_of(self._root)
-        if folder is None or folder == self._root:
-            return
-        rules = IgnoreRules.of_project(folder)
-        if not rules.covers(f"{_name_of(self._root, folder)}/any") and not is_too_large(folder, rules):
+        """Add the :func:`project_around` the root, if it has one."""
+        if folder := project_around(self._root):
             self.project = folder
             self.places[folder] = False
 
@@ -291,6 +287,16 @@ def project_of(start: Path) -> Path | None:
         if os.path.lexists(folder / ".git") or folder.name.startswith("."):
             break
     return None
+
+
+def project_around(start: Path) -> Path | None:
+    """Return the nearest folder above with a ``pyproject.toml``, unless `start` is no part of its sources."""
+    folder = project_of(start)
+    if folder is None or folder == start:
+        return None
+    rules = IgnoreRules.of_project(folder)
+    is_apart = rules.covers(f"{_name_of(start, folder)}/any") or is_too_large(folder, rules)
+    return None if is_apart else folder
 
 
 def _name_of(path: Path, root: Path) -> str:

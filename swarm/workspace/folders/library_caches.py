@@ -7,9 +7,11 @@ downloads or settings, and the client confirms what work finds and leaves there.
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 from typing import Final
 
+from swarm.trees.layout import is_within
 from swarm.wire.facts import digest_of
 
 _BUILT: Final = (
@@ -51,6 +53,12 @@ FONTS: Final = FONT_FOLDERS[0]
 FONT_CACHES: Final = (".cache/fontconfig", ".cache/matplotlib", ".fontconfig")
 """These are disposable only between computers whose users have installed the same fonts."""
 
+_MOVED_BY: Final = {
+    ".cache/": "XDG_CACHE_HOME",
+    ".config/": "XDG_CONFIG_HOME",
+    ".local/share/": "XDG_DATA_HOME",
+}
+"""These variables stay on the client, so tasks use the usual names."""
 _DISPOSABLE_STARTS: Final = tuple([f"{name}/" for name in _DISPOSABLE])
 _STARTS: Final = tuple([f"{name}/" for name in CACHES])
 
@@ -67,9 +75,11 @@ def is_of_library(name: str) -> bool:
 
 def path_in_home(name: str) -> str:
     """On the client: return the path that a local run would use for a name."""
-    caches = os.environ.get("XDG_CACHE_HOME")
-    if caches and name.startswith(".cache/"):
-        return os.path.join(caches, name.removeprefix(".cache/"))
+    if sys.platform in ("darwin", "win32") and is_within(name, ".config/matplotlib"):
+        name = name.replace(".config/matplotlib", ".matplotlib", 1)
+    for start, variable in _MOVED_BY.items():
+        if name.startswith(start) and (folder := os.environ.get(variable)):
+            return os.path.join(folder, name.removeprefix(start))
     return os.path.normpath(os.path.join(os.path.expanduser("~"), name))
 
 

@@ -56,6 +56,7 @@ def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
     """Save the files of the runs that have succeeded since the last call, in order; return the exit code."""
     from swarm.cli.jobs.saving.delivery import Delivery
     from swarm.client.management.results import list_results
+    from swarm.workspace.folders.added import project_around
 
     log = _saved_runs()
     runs = runs_of(opened, name)
@@ -63,10 +64,13 @@ def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
     if age_s > _KEPT_S and runs[:1] == new[:1]:
         cure = f"`swarm results {name} --save DIR` fetches the files that the nodes have"
         complain(f"the jobs of earlier runs have expired; {cure}")
+    project = project_around(folder)
+    origins = (str(folder), str(project)) if project else ()  # the job has those of its node
     done = 0
     for row in new:
         if row["state"] == "done":
-            delivery = Delivery(folder, None, False, is_tree=True, mtime=time_of_run(row["name"]))
+            mtime = time_of_run(row["name"])
+            delivery = Delivery(folder, None, False, is_tree=True, mtime=mtime, origins=origins)
             delivery.prepare()
             delivery.deliver(opened, list(list_results(opened, row["job"], say=complain)[1]))
             if delivery.lost:  # later runs have built on its files
