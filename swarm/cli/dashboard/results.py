@@ -116,7 +116,10 @@ def _is_file(result: Result) -> bool:
 
 def preview_of(results: list[Result]) -> str:
     """Return the beginning of a task's results as text; large ones and files are only named."""
-    return ", ".join([_preview(result) for result in results if result.size])[:RESULT_SIZE_MAX]
+    text = ", ".join([_preview(result) for result in results if result.size])
+    if len(text) <= RESULT_SIZE_MAX:
+        return text
+    return f"{text[:RESULT_SIZE_MAX]}…\n(the Results tab has the whole as a download)"
 
 
 def _preview(result: Result) -> str:
