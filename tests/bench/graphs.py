@@ -6,7 +6,7 @@
 `open` is three nodes of one slot, without quotas or a limit on the link. `alone` is `hobby` without boards.
 `python` and `submit` are swarm's two ways. Dask runs in the same namespaces and quotas, with its scheduler on
 the laptop. Ray runs only in `open`, as three nodes on the laptop's loopback. The systems take turns in
-each round, since the machine's speed drifts. Peers are up only during their own turns, and every system has
+each round, since the machine's speed drifts. Peers are frozen between their turns, and every system has
 its packages in place before its first run.
 
 Each run is appended to the file `--out`, and the ratios at the end are those of all runs in it, so a
@@ -27,6 +27,8 @@ import threading
 import time
 from collections import Counter, defaultdict
 from pathlib import Path
+
+import psutil
 
 from tests.bench import graph_programs
 from tests.bench.houses import HOUSES, WORKERS, House
@@ -127,7 +129,7 @@ class Race(House):
             with (board.host.folder / ".host/sitecustomize.py").open("a") as file:
                 file.write(SLOW_BENCHMARK.format(quota / self.layout.laptop))
         self.machines = [Machine(host) for host in [self.client, *[board.host for board in self]]]
-        self._address = ""
+        self._addresses, self._processes = {}, {}
 
     def close(self):
         """End everything, and remove the control groups."""
@@ -136,28 +138,53 @@ class Race(House):
         super().close()
 
     @contextlib.contextmanager
-    def system(self, name):
-        """Have a system ready during the block."""
-        before = [set(machine.group.pids()) for machine in self.machines]
+    def systems(self, names):
+        """Have some systems ready during the block."""
         started = []
         try:
             with self.full_speed():
-                if name == "dask":
-                    self._start_dask(started)
-                elif name == "ray":
-                    self._start_ray(started)
-                elif name in SWARM:
-                    names = [machine.host.nodes[0].name for machine in self.machines]
-                    self.write("warm/dag.py", WARM_UP.format(names))
-                    self.sh(f"cd warm; {SWARM[name]}")
+                for name in names:
+                    self._start(name, started)
             yield
         finally:
-            for machine, pids in zip(self.machines if started else [], before, strict=False):
-                for pid in set(machine.group.pids()) - pids:
-                    with contextlib.suppress(OSError):
-                        os.kill(pid, signal.SIGKILL)
+            for name in self._processes:
+                self._signal(name, signal.SIGKILL)
             for process in started:
                 process.communicate()
+
+    @contextlib.contextmanager
+    def turn_of(self, name):
+        """Let the processes of a peer run during the block."""
+        self._signal(name, signal.SIGCONT)
+        time.sleep(1 * (name in PEERS))  # for its overdue heartbeats
+        yield
+        self._signal(name, signal.SIGSTOP)
+
+    def _start(self, name, started):
+        if name in SWARM:
+            names = [machine.host.nodes[0].name for machine in self.machines]
+            self.write("warm/dag.py", WARM_UP.format(names))
+            self.sh(f"cd warm; {SWARM[name]}")
+        elif name in PEERS:
+            before = self._pids()
+            try:
+                self._addresses[name] = (self._start_dask if name == "dask" else self._start_ray)(started)
+            finally:
+                self._processes[name] = self._pids() - before
+            self._signal(name, signal.SIGSTOP)
+
+    def _pids(self):
+        return {pid for machine in self.machines for pid in machine.group.pids()}
+
+    def _signal(self, name, number):
+        for pid in list(self._processes.get(name, ())):
+            with contextlib.suppress(psutil.Error):
+                self._processes[name].update(
+                    child.pid for child in psutil.Process(pid).children(recursive=True)
+                )
+        for pid in self._processes.get(name, ()):
+            with contextlib.suppress(OSError):
+                os.kill(pid, number)
 
     def _start_dask(self, started):
         def serve(machine, program, options):
@@ -166,20 +193,21 @@ class Race(House):
             started.append(machine.host.spawn("sh", "-c", f"exec env {ONE_THREAD} {line} >>peer.log 2>&1"))
 
         self.lend_python()
-        self._address = f"tcp://{self.client.address}:8786"
+        address = f"tcp://{self.client.address}:8786"
         serve(self.machines[0], "dask_scheduler", "")
         for machine in self.machines:
             memory_mib = 8192 if machine.host is self.client else self.layout.memory_mib
             options = f"--nthreads={self.workers} --no-nanny --memory-limit={memory_mib}MiB"
-            serve(machine, "dask_worker", f"{self._address} {options}")
+            serve(machine, "dask_worker", f"{address} {options}")
         self.write(
             "ready.py",
             f"""import distributed
-client = distributed.Client({self._address!r}, timeout=120)
+client = distributed.Client({address!r}, timeout=120)
 client.wait_for_workers({len(self.machines)})
 client.run(exec, "import pandas")""",
         )
         self.sh("python ready.py")
+        return address
 
     def _ray_variables(self):
         (home := self.client.folder / "ray").mkdir(exist_ok=True)
@@ -191,12 +219,12 @@ client.run(exec, "import pandas")""",
         self.write("ray_nodes.py", RAY_NODES)
         line = f"exec env {ONE_THREAD} {self._ray_variables()} python work/ray_nodes.py 2>peer.log"
         started.append(self.client.spawn("sh", "-c", line))
-        self._address = started[0].stdout.readline().strip()
+        return started[-1].stdout.readline().strip()
 
     def race(self, graph, system):
         """Run a graph once, and return its row."""
         kind = "swarm" if system in SWARM else system
-        text = graph_programs.script(graph, kind, max(self.workers, 2), self._address * (kind in PEERS))
+        text = graph_programs.script(graph, kind, max(self.workers, 2), self._addresses.get(kind, ""))
         self.write(f"{graph}-{kind}/dag.py", text)
         variables = f"{ONE_THREAD} {self._ray_variables()}" if system == "ray" else ONE_THREAD
         before = [machine.counters() for machine in self.machines]
@@ -307,12 +335,14 @@ def main():
         for name in given.houses:
             with Race(name, given.systems, given.release) as house:
                 house.start()
-                for _, system in itertools.product(range(given.rounds), given.systems):
-                    with house.system(system):
-                        for graph in given.graphs:
+                with house.systems(given.systems):
+                    for graph, _, system in itertools.product(
+                        given.graphs, range(given.rounds), given.systems
+                    ):
+                        with house.turn_of(system):
                             line = json.dumps(house.race(graph, system))
-                            print(line, file=out, flush=True)
-                            print(line.replace('"', ""), flush=True)
+                        print(line, file=out, flush=True)
+                        print(line.replace('"', ""), flush=True)
     return not report([json.loads(line) for line in given.out.read_text().splitlines()])
 
 
