@@ -484,3 +484,17 @@ def test_settings_that_only_the_clients_node_has_used_are_not_missed_on_a_board(
         assert laptop.run(*line)[0] == "fast\n"
         output, errors = laptop.run(*line)
         assert (output, "reused 1 of 1" in errors) == ("fast\n", True), errors
+
+
+@OTHER_PATH
+def test_storing_a_large_result_is_no_use_of_files_by_the_task(both):
+    laptop, _ = both
+    script = """
+import swarm
+from swarm.client.specs.workspaces import SessionFiles
+SessionFiles._missed = lambda _self, question: print(question) or b""
+with swarm.connect() as mesh:
+    print(len(mesh.submit(lambda: bytes(10**6)).result()))
+"""
+    write({"dag.py": script})
+    assert laptop.run("python", "dag.py")[0] == "1000000\n"

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import operator
 import os
 import shutil
 import stat
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -100,8 +101,12 @@ def why_full(store: Path, environment: Mapping[str, str]) -> str:
     return "the node's disk or its `disk` quota is full; delete files with `swarm run --lasting`"
 
 
-def check_room(store: Path, size: int) -> None:
+def check_room(store: Path, size: int, untraced: Callable[..., None] = operator.call) -> None:
     """Make sure that an output of `size` bytes fits into the store.
+
+    Args:
+        store, size: of the node, and of the output.
+        untraced: calls a function so that the paths that it uses are not taken for a task's.
 
     Raises:
         OSError: it does not; ENOSPC.
@@ -110,15 +115,20 @@ def check_room(store: Path, size: int) -> None:
     if not setting.isdecimal():
         return
     since_s, used, ample_until = _seen.get(store, (-_AMPLE_S, 0, 0))
-    now_s = time.monotonic()
-    if now_s - since_s < _AMPLE_S and used + size <= ample_until:
+    if time.monotonic() - since_s < _AMPLE_S and used + size <= ample_until:
         _seen[store] = (since_s, used + size, ample_until)
-        return
+    else:
+        untraced(_look_for_room, store, size, int(setting))
+
+
+def _look_for_room(store: Path, size: int, setting: int) -> None:
+    since_s, used, ample_until = _seen.get(store, (-_AMPLE_S, 0, 0))
+    now_s = time.monotonic()
     free_bytes_min = int(os.environ.get(FREE_MIN_VARIABLE, "0"))
-    bound = bound_of(store, int(setting), used, free_bytes_min)
+    bound = bound_of(store, setting, used, free_bytes_min)
     if now_s - since_s >= _FRESH_S or used + size > bound:
         since_s, used = now_s, store_size(store)
-        bound = bound_after_eviction(store, int(setting), size, used, free_bytes_min)
+        bound = bound_after_eviction(store, setting, size, used, free_bytes_min)
         if used + size > bound:
             free = max(bound - used, 0)
             raise OSError(errno.ENOSPC, f"it has {size} bytes, and the store of this node room for {free}")

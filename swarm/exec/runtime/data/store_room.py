@@ -19,11 +19,11 @@ _DELETION_S: Final = 5.0
 def make_room(store: Path, size: int) -> None:
     """Do `check_room`, after the node has made room if that is needed."""
     with contextlib.suppress(OSError):
-        return check_room(store, size)
+        return check_room(store, size, current.untraced)
     is_promised = hasattr(current, "ask_node") and current.ask_node(WHEELS, [[ONLY_ROOM, size]]) == [""]
     give_up_at = time.monotonic() + _DELETION_S * is_promised
     while time.monotonic() < give_up_at:
         with contextlib.suppress(OSError):
-            return check_room(store, size)
+            return check_room(store, size, current.untraced)
         time.sleep(0.05)
-    return check_room(store, size)
+    return check_room(store, size, current.untraced)
