@@ -90,8 +90,7 @@ import random
 print(os.environ["SWARM_JOB"], random.random(), numpy.random.random(), input(), sys.argv[1])
 assert not hasattr(numpy, "mark")
 numpy.mark = 1
-if sys.argv[1] == "second":
-    assert list(sys.modules).index("numpy") < list(sys.modules).index("colorsys"), "the template has numpy"
+assert list(sys.modules).index("numpy") < list(sys.modules).index("colorsys"), "the template has numpy"
 """
     write({"job.py": "import colorsys\n" + HEAD + source})
     rows, used = [], []

@@ -16,6 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from functools import partial
 from importlib.machinery import PathFinder
+from itertools import takewhile
 from typing import Any, Final, final
 
 from swarm.exec.ipc.environment import DUE_VARIABLE
@@ -38,7 +39,7 @@ from swarm.exec.runtime.templates.registry import Registry, Status
 from swarm.serialization.modules.leading_imports import LeadingImports, project_folders
 
 MEMORY_MIN_BYTES: Final = 600 * 1024 * 1024
-"""With less available, a node does without: a template holds 60 MB or more for a minute."""
+"""With less available, a node does without: a template holds 60 MB or more for minutes."""
 _CLIENT: Final = (
     "swarm.client.mesh",
     "swarm.client.packages.requirements",
@@ -54,12 +55,18 @@ _CLIENT: Final = (
     "encodings.idna",
 )
 """What a script loads when it runs a graph. None may import networkx, which the script may set up first."""
+_USUALLY_SHARED: Final = sys.stdlib_module_names | {"networkx", "numpy", "pandas", "scipy", "swarm"}
+"""The checks of a template decide in any case; for these, it pays to try at once."""
 _IMPORTS_SWARM: Final = re.compile(r"^(import .*|from )\bswarm\b", re.MULTILINE)
 _OF_ONE_RUN: Final = ("PYTHONPATH", "SWARM_JOB", ATTEMPT_VARIABLE, DUE_VARIABLE)
 _WITH_PATHS: Final = ("SWARM_", "PATH", "PWD", "PYTHONPATH", "TMPDIR")
 _AT_START: Final = ("swarm", "sitecustomize", "usercustomize")
 _PROBE: Final = "import os; os._exit('SWARM_STARTUP' in os.environ)"
 """Fails if the `sitecustomize` of swarm is hidden. A template would then run the script itself, untraced."""
+
+
+def _is_usually_shared(entry: str) -> bool:
+    return re.findall(r"\w+", entry)[0] in _USUALLY_SHARED
 
 
 @final
@@ -127,14 +134,16 @@ class WarmScripts:
             return command
         folders = list(dict.fromkeys([*own, *project_folders()]))
         imports = LeadingImports(loaded=(), folders=folders)
+        imports.read_script(source)
+        entries = imports.entries()
         # A package that ends the template has those before it imported twice. A single run is spared that.
-        if self._has_run:
-            imports.read_script(source)
+        if not self._has_run:
+            entries = list(takewhile(_is_usually_shared, entries))
         self._has_run = True
         lasting = {name: value for name, value in variables.items() if name not in _OF_ONE_RUN}
         lasting["PYTHONPATH"] = os.pathsep.join(filter(self._is_of_template, path))
         settings = Settings(tuple(lasting.items()), _OF_ONE_RUN, script=script)
-        if not (ready := self._ask(Request(settings, (*_CLIENT, *imports.entries())), lines)):
+        if not (ready := self._ask(Request(settings, (*_CLIENT, *entries)), lines)):
             return command
         line, lookups = ready
         if found_in(folders, lookups, self._tree.seen_folder):

@@ -29,8 +29,8 @@ from swarm.serialization.modules.leading_imports import carry_out
 from swarm.workspace.observer import installation
 from swarm.workspace.paths import BASE_PREFIXES
 
-IDLE_S: Final = 60.0
-"""How long a template stays after its last fork has ended."""
+IDLE_S: Final = 240.0
+"""How long a template stays after its last fork has ended: time enough to edit a script between two runs."""
 _AGE_MAX_S: Final = 600.0
 """Imports read the clock and /proc unnoticed, and one lasting fork would keep their template for weeks."""
 _POLL_S: Final = 5.0
