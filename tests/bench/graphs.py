@@ -212,6 +212,7 @@ client.run(exec, "import pandas")""",
     def _ray_variables(self):
         (home := self.client.folder / "ray").mkdir(exist_ok=True)
         variables = ray_environment(home) | {"RAY_AUTH_MODE": "token"}  # as its `Cluster` sets it
+        variables["RAY_health_check_initial_delay_ms"] = 10**8  # else frozen nodes count as dead
         return " ".join(f"{name}={value}" for name, value in variables.items())
 
     def _start_ray(self, started):
