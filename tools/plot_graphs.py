@@ -16,7 +16,7 @@ GRAPHS = ["cholesky", "stencil", "shuffle"]
 SYSTEMS = {
     "plain": ("plain Python", "#bbbbbb"),
     "dask": ("Dask", "#e8a33d"),
-    "python": ("swarm, under python", "#9ec5e8"),
+    "ray": ("Ray", "#7fbf8e"),
     "submit": ("swarm submit", "#1f66b0"),
 }
 
