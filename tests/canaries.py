@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 import stat
 import struct
+import threading
 import zlib
 from pathlib import Path
 
@@ -17,6 +19,7 @@ _ZLIB_HEADERS = [pair for pair in _PAIRS if not (int.from_bytes(pair) % 31 or pa
 _ZIP = b"PK\x03\x04"
 _ZLIB_OR_ZIP = re.compile(b"|".join(map(re.escape, [*_ZLIB_HEADERS, _ZIP])))
 _ZIP_HEADER = struct.Struct("<26xHH")
+_scanning = threading.Lock()
 
 
 def _unpacked(data):
@@ -57,5 +60,12 @@ def canaries_below(folder, since=0.0):
             with contextlib.suppress(OSError):
                 status = path.lstat()
                 if stat.S_ISREG(status.st_mode) and status.st_ctime >= since:
-                    found |= canaries_in(path.read_bytes())
+                    with _scanning:
+                        found |= _canaries_of(path, status.st_ino, status.st_size, status.st_mtime_ns)
     return found
+
+
+@functools.cache
+def _canaries_of(path, *_version):
+    """Search each version once: a node's packages get a new ctime whenever it links them again."""
+    return canaries_in(path.read_bytes())
