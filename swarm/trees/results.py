@@ -47,6 +47,7 @@ class ResultWriter:
         before_change: is called with an existing file that may be about to change.
         sources: what the files come from, in the plural.
         appends_to_any: whether what a task has appended also goes to another version than the task's.
+        run_times: the times that runs of a schedule give their files. Such a file is no edit of the user.
 
     Attributes:
         faults: by name, why a saved file is not what a local run would have left, with the cure.
@@ -63,7 +64,9 @@ class ResultWriter:
         before_change: Callable[[Path], object] = lambda _path: None,
         sources: str = "tasks",
         appends_to_any: bool = False,
+        run_times: Container[float] = (),
     ) -> None:
+        self._run_times = run_times
         self._appends_to_any = appends_to_any
         self._before_change = before_change
         self._keep: Callable[[Path], object] | None = None  # of the commit in progress
@@ -210,7 +213,7 @@ class ResultWriter:
                 return NOT_SENT * (not is_forced or self._is_edited(place))
             if self._is_edited(place):
                 return EDITED
-            if is_forced:
+            if is_forced or (not appends and self._is_of_a_run(place)):
                 return ""
             return NOT_SENT if original is None else EDITED * (not original.is_at(place))
 
@@ -249,7 +252,9 @@ class ResultWriter:
             if target.is_dir() and not target.is_symlink():
                 with contextlib.suppress(OSError):  # it has files that the task did not see
                     target.rmdir()
-            elif (target.is_symlink() or original.is_at(target)) and not self._is_edited(target):
+            elif (
+                target.is_symlink() or original.is_at(target) or self._is_of_a_run(target)
+            ) and not self._is_edited(target):
                 self._before_change(target)
                 if self._keep:
                     self._keep(target)
@@ -266,6 +271,9 @@ class ResultWriter:
                 f"{name!r} was created as a new file more than once, as tasks do not see each other's "
                 "writes; if it is a lock or a database, give each task its own"
             )
+
+    def _is_of_a_run(self, path: Path) -> bool:
+        return path.lstat().st_mtime in self._run_times
 
     def _is_edited(self, path: Path) -> bool:
         status = path.stat() if path.exists() else path.lstat()

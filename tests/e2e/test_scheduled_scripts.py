@@ -86,6 +86,24 @@ def test_each_run_is_a_job_that_builds_on_the_last(project, name):
     assert names == {"pyproject.toml", ".gitignore", "docs", "private", "night.py", "out", "lines.txt"}
 
 
+def test_a_run_that_is_fetched_after_a_refresh_is_no_edit(project, name):
+    script = """
+import swarm
+from pathlib import Path
+with swarm.connect() as mesh:
+    mesh.submit(lambda: Path("out.txt").write_text(Path("in.txt").read_text())).result()
+"""
+    project.write({"pyproject.toml": "", "night.py": script, "in.txt": "v1", "out.txt": "v0"})
+    project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py")
+    printed(project, name, "exited with 0")
+    project.run("results", name)
+    printed(project, name, "exited with 0", len(printed(project, name, "exited with 0")) + 1)
+    project.write({"in.txt": "v2"})
+    project.run("cron", "refresh", name)
+    wait_for(lambda: project.run("results", name) and (project.folder / "out.txt").read_text() == "v2", 60)
+    assert [path.name for path in project.folder.glob("out*")] == ["out.txt"]
+
+
 def test_a_script_in_a_subfolder_has_the_project_around_it(project, name):
     script = """
 import glob, swarm

@@ -66,11 +66,14 @@ def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
         complain(f"the jobs of earlier runs have expired; {cure}")
     project = project_around(folder)
     origins = (str(folder), str(project)) if project else ()  # the job has those of its node
+    run_times = {time_of_run(row["name"]) for row in runs}
     done = 0
     for row in new:
         if row["state"] == "done":
             mtime = time_of_run(row["name"])
-            delivery = Delivery(folder, None, False, is_tree=True, mtime=mtime, origins=origins)
+            delivery = Delivery(
+                folder, None, False, is_tree=True, mtime=mtime, run_times=run_times, origins=origins
+            )
             delivery.prepare()
             delivery.deliver(opened, list(list_results(opened, row["job"], say=complain)[1]))
             if delivery.lost:  # later runs have built on its files

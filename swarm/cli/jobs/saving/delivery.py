@@ -60,7 +60,7 @@ class Delivery:
         submitted: index -> the key and the output names of the tasks that this command submitted.
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
-        before_change, mtime: as for `ResultTree`.
+        before_change, mtime, run_times: as for `ResultTree`.
         origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
@@ -80,6 +80,7 @@ class Delivery:
     default: Path | None = None
     before_change: Callable[[Path], object] = lambda _path: None
     mtime: float = 0
+    run_times: Container[float] = ()
     origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
     task_names: Mapping[int, str] = field(default_factory=dict)
@@ -305,7 +306,7 @@ class Delivery:
             for result in rest:
                 if result.role == FILE or (result.role == CREATED and result.size):
                     self._tree = self._tree or ResultTree(
-                        self.save, self.submitted_at, self.before_change, self.mtime
+                        self.save, self.submitted_at, self.before_change, self.mtime, self.run_times
                     )
                     self._tree.save(replace(result, origins=self.origins or result.origins))
             rest = [result for result in rest if result.role == VALUE and not self._saves_in_place(result)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
@@ -29,7 +29,7 @@ class ResultTree:
     Args:
         root: the directory that stands for the folders of all tasks.
         submitted_at: when the job was, as `time.time`.
-        before_change: as for `ResultWriter`.
+        before_change, run_times: as for `ResultWriter`.
         mtime: as for `Staged`; only the run of a schedule has one.
 
     Attributes:
@@ -43,6 +43,7 @@ class ResultTree:
         submitted_at: float,
         before_change: Callable[[Path], object] = lambda _path: None,
         mtime: float = 0,
+        run_times: Container[float] = (),
     ) -> None:
         from swarm.client.management.kept_originals import KeptOriginals
         from swarm.home.directory import Home
@@ -57,7 +58,7 @@ class ResultTree:
         # The logs of a schedule grow on its node from an empty or older version.
         self._writer_for = functools.cache(
             lambda top: ResultWriter(
-                top, complain, log, submitted_at, before_change, appends_to_any=mtime > 0
+                top, complain, log, submitted_at, before_change, appends_to_any=mtime > 0, run_times=run_times
             )
         )
         self._is_users = functools.cache(functools.partial(_contains_any, root))
