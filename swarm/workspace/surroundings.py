@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, final
 from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, SMALL_BYTES_MAX, Finding, state_at
 from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.folders.library_caches import (
+    FOLLOWED,
     FONT_CACHES,
     FONT_FOLDERS,
     FONTS,
@@ -122,7 +123,9 @@ class Surroundings:
         self._executors = scratch.parent
         self._is_isolated = self._home.startswith(prefixes([node_home]))  # its home is its scratch folder
         swarms = os.path.dirname(root) if self._is_isolated else node_home
-        self._unrecorded = prefixes([swarms, f"{scratch}/.tmp", *seen_roots]) + self._writable
+        self._unrecorded = (
+            prefixes([swarms, f"{scratch}/.tmp", f"{scratch}/{FOLLOWED}", *seen_roots]) + self._writable
+        )
         self._near = prefixes([self._home, *map(os.path.dirname, seen_roots)])
         self._found: dict[str, _Use] = {}  # by the path that was meant; any purpose follows behind a NUL
         self._taken: set[tuple[str, bool]] = set()

@@ -59,6 +59,15 @@ def test_files_and_packages_arrive_on_demand_and_results_return(isolated):
     assert (isolated.work / "got/large").read_bytes() == bytes(300_000)
 
 
+def test_a_model_that_has_come_from_the_laptop_is_no_file_of_the_node(isolated):
+    weights = "~/.cache/huggingface/hub/models--tiny/weights"
+    isolated.sh(f"mkdir -p $(dirname {weights}); echo 7 > {weights}")
+    script = f"import os; print(open(os.path.expanduser({weights!r})).read(), end='')"
+    isolated.write("model.py", script)
+    assert isolated.sh("swarm map --range 1-1 -- python model.py")[0] == "7\n"
+    assert isolated.sh("swarm submit model.py")[0] == "7\n"
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize(
     "program",
