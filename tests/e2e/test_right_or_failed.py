@@ -306,3 +306,24 @@ def test_nor_is_that_of_a_map(typed, script, again):
     line = f"swarm map --reuse --range 1 -- sh -c '{script}'"
     first = typed(f"mkdir d; echo 1 > in; {line}").stdout
     assert typed(line).stdout == (again or first)
+
+
+ABOVE = """
+import sys, networkx, swarm
+graph = networkx.DiGraph()
+graph.add_node("cat", command="cat {}", for_files=sys.argv[1:])
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph, reuse=True).result().decode(), end="")
+"""
+
+
+@pytest.mark.parametrize("start", ["python ../job.py", "swarm submit ../job.py --"])
+def test_commands_fan_out_over_files_above_their_folder_and_are_reused(typed, start):
+    typed("mkdir logs sub; echo a > logs/a.log; echo b > sub/b.log; touch pyproject.toml", job=ABOVE)
+    line = f"cd sub; {start} '*.log' '../logs/*.log'"
+    assert typed(line).stdout == "b\na\n"
+    again = typed(line)
+    assert again.stdout == "b\na\n"
+    assert "reused 3 of 3" in again.stderr
+    typed("mkdir ../other; echo c > ../other/c.log")
+    assert "--with" in typed(f"cd sub; {start} '*.log' '../../other/*.log'", 1).stderr

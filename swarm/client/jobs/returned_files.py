@@ -170,7 +170,7 @@ class ReturnedFiles:
                     if rival is not None and (rival.is_update or version.is_update):
                         faults.append(
                             f"{self._job.task_name(task)!r} and another task have each built on {name!r} "
-                            "without the other's changes; wait for one first, or pass its future as an argument"
+                            "without the other's changes; wait for one, or pass its future as an argument"
                         )
                     if rival is not None and rival.task > task:  # a local run leaves the last task's
                         continue
@@ -182,7 +182,7 @@ class ReturnedFiles:
         return outputs[number].data or self._job.mesh.fetch_output(self._job.job, task, number)[0]
 
     def _rival(self, name: str, version: _Version) -> _Version | None:
-        """Return the version that is saved at a name, if it matters and the task of a new one could not see it."""
+        """Return the saved version of a name, if it matters and the task of a new one could not see it."""
         saved = self._saved.get(name)
         if saved is None or version.task >= saved.task_count:
             return None

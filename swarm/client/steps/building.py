@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
@@ -137,7 +137,7 @@ class Steps:
                 raise GraphError(f"it has {why}, so it cannot fan out; leave out one of them")
             name = task.name() if item < 0 else work.name
             work = replace(work, name=name, options=at_level(work.options, LEVEL_0_10))
-            items = fan_out(task, work, order, self._workspace, item >= 0)
+            items = fan_out(task, work, order, self._files_for, item >= 0)
         futures = self._add_items(items, waits, item if is_command and takes_item(task, work) else -1)
         self._command_count += (len(futures) if item < 0 else _ITEMS_ASSUMED) if is_command else 0
         if len(futures) == 1:
@@ -235,6 +235,11 @@ class Steps:
         if isinstance(self._folder, Path):
             self._folder = Workspace(self._folder)  # a detached one would read the files, also withheld ones
         return self._folder
+
+    def _files_for(self, patterns: Sequence[str]) -> list[str]:
+        from swarm.client.steps.fan_out import files_for
+
+        return files_for(patterns, self._workspace(), self._is_copy)
 
     def _read(self, name: str) -> Data | None:
         """Return a submitted file as an input; None if it is sent ahead, or stays until a task opens it."""

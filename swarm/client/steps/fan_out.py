@@ -6,8 +6,9 @@ signed. For all others the step is a template (`swarm.client.jobs.building.fan_o
 
 from __future__ import annotations
 
+import glob
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final
@@ -32,7 +33,7 @@ def fan_out(
     task: GraphTask,
     work: Call | Program,
     order: StepOrder,
-    folder: Callable[[], Workspace],
+    find: Callable[[Sequence[str]], list[str]],
     is_template: bool,
 ) -> list[tuple[Call | Program, StepOrder]]:
     """Return the tasks of a node, or only the template that it is. Raises GraphError and ConfigError."""
@@ -59,15 +60,7 @@ def fan_out(
         commands_of(argv, work.shell, rows_of(patterns[:1], values), columns, range(len(values) or 1))
         return [(work, order)]
     order = order._replace(for_files=patterns)
-    names = matching(patterns, folder().refresh()) if patterns else []
-    files = [checked_text(name, "the file") for name in names]
-    if patterns and not files:
-        cure = (
-            "add its folder with --with"
-            if patterns[0].startswith("../")
-            else "if a step makes them, need that"
-        )
-        raise GraphError(f"no file matches {patterns[0]!r} in {folder().root}; {cure}")
+    files = [checked_text(name, "the file") for name in find(patterns)] if patterns else []
     rows = rows_of(files, values)
     # An item's task does not tell its position, so a new item leaves the keys of the others as they are.
     names = [row[0].text if files else "" for row in rows]
@@ -75,6 +68,33 @@ def fan_out(
         (replace(work, argv=words, name=f"{work.name}[{label}]"), order._replace(file=names[at]))
         for at, (label, words) in enumerate(commands_of(argv, work.shell, rows, columns, range(len(rows))))
     ]
+
+
+def files_for(patterns: Sequence[str], workspace: Workspace, is_copy: bool) -> list[str]:
+    """Return the items of `for_files`.
+
+    Args:
+        patterns: relative to the workspace's root.
+        workspace, is_copy: the submitter's, or else the listing of a script's own folder on its node.
+
+    Raises:
+        GraphError: there are none, or some of them are outside the workspace.
+    """
+    entries = workspace.refresh()
+    names: list[str] = []
+    for pattern in patterns:
+        found = matching([pattern], entries)
+        if not found and pattern.startswith("../"):
+            on_disk = glob.glob(pattern, root_dir=workspace.root, recursive=True)  # noqa: PTH207 - as a shell
+            found = sorted([name.rstrip("/") for name in on_disk])
+            if found and not is_copy:  # what a script finds above its folder is in its submitter's workspace
+                raise GraphError(f"{pattern!r} is outside the workspace; add its folder with --with")
+        names += found
+    if not names:
+        is_above = patterns[0].startswith("../")
+        cure = "add its folder with --with" if is_above else "if a step makes them, need that"
+        raise GraphError(f"no file matches {patterns[0]!r} in {workspace.root}; {cure}")
+    return list(dict.fromkeys(names))
 
 
 def takes_item(task: GraphTask, work: Call | Program) -> bool:

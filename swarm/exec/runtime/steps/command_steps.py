@@ -226,7 +226,7 @@ class CommandStep:
         if record.is_checked:
             left = [path for path in seen.written if path[0] == "/" and os.path.isfile(path)]  # noqa: PTH113 - never raises
             # What a step finds may be of an earlier job.
-            tested = filter(os.path.isfile, seen.tested - seen.written)
+            tested = filter(os.path.isfile, filter(os.path.isabs, seen.tested - seen.written))
             used = [*seen.listed, *seen.read - seen.created, *tested, *seen.missed - seen.written]
             record = record._replace(left_outside=self._on_node(left), used_outside=self._on_node(used))
         self._record = record._replace(is_checked=False, doubts=doubts_for_archive(trace))
