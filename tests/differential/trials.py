@@ -45,8 +45,8 @@ def _until(look, seconds):
 
 
 def _processes_of(name):
-    """Return the processes on any machine that have a program's name in their command or folder."""
-    found = []
+    """Return by process id the commands on any machine that have a program's name, or run in its folder."""
+    found = {}
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             command = (folder / "cmdline").read_bytes()
@@ -54,7 +54,7 @@ def _processes_of(name):
             if is_named or b"executor_main(" in command:  # on the Mac, processes keep their names
                 continue  # a node keeps idle executors for later work
             if name in str((folder / "cwd").readlink()) or name.encode() in command:
-                found.append(int(folder.name))
+                found[int(folder.name)] = os.fsdecode(command).replace("\0", " ")
     return found
 
 

@@ -17,6 +17,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
+from swarm.client.connection.script_restart import ask_patiently
 from swarm.client.management.left_files import LeftFile, left_files
 from swarm.client.management.results import Result
 from swarm.client.management.task_records import FinishedTask, finished_tasks
@@ -167,7 +168,7 @@ class MapReuse:
         """Return what runs; raises SwarmError if an update would apply a change twice."""
         earlier = EarlierRuns([], set())
         if any([spec.options.reuse_s > 0 for spec in self._specs]):  # the age of each run counts
-            earlier.rows.update({row["job"]: row for row in self._mesh.jobs()})
+            earlier.rows.update({row["job"]: row for row in ask_patiently(self._mesh, "jobs", {})})
         for key, run in self._finished.items():
             earlier.by_key[key].append(Run(run.task, {}, False, {}))
             earlier.names[run.results[0].name] = ""
