@@ -40,6 +40,24 @@ def begin(folder: str) -> None:
         mesh.submit(stay).result()
 
 
+def lose_session(folder: str) -> str:
+    """In its first run, have its session cancelled as a leader does that takes the run for lost."""
+    first = Path(folder) / "has run"
+    if first.exists():
+        return "second run"
+    first.touch()
+    with swarm.connect() as mesh:
+        mesh.submit(int).result()
+        future = mesh.submit(time.sleep, 600)
+        mesh.call("cancel", {"job": future.job.job})
+        return future.result()
+
+
+def test_a_function_whose_tasks_the_mesh_has_cancelled_runs_again(tmp_path: Path) -> None:
+    with swarm.local(nodes=2, cores=2, workspace=False) as mesh:
+        assert mesh.submit(lose_session, str(tmp_path)).result(timeout=120) == "second run"
+
+
 def forever(depth: int) -> object:
     with swarm.connect() as mesh:
         return mesh.submit(forever, depth + 1).result()

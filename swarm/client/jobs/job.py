@@ -24,6 +24,7 @@ from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled, TaskError, TaskFailed
 from swarm.core.ids import JobId, short
+from swarm.exec.runtime.current import current
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.live import STREAM_SCRIPT, TEXT_STREAM_MAX
@@ -404,6 +405,8 @@ class ClientJob(FutureSource):
         if state in ("failed", "cancelled"):
             cancelled = TaskCancelled(f"the job is {state}{': ' if reason else ''}{reason}")
             cancelled.__cause__ = next(iter(self.failures.values()), None) if state == "failed" else None
+            if state == "cancelled" and self.meta.get("session") is True:
+                current.cut_off = (current.attempt, str(cancelled))
             self.end(cancelled)
         elif state == "done" and self._is_whole_coming:
             self.end(TaskCancelled("the job is done and this result is not kept any more"))

@@ -68,6 +68,7 @@ class Executor:
         is_retiring: whether it ends after the attempt.
         has_late_source: whether it has fetched a module of an editable install, whose edits no record shows.
         own_work: of the attempt, if it leaves a record.
+        cut_off: the last attempt whose futures the mesh has cancelled, with the text of their error.
         guest_home: where a function finds the login to the mesh that runs it.
         restarts: how often the standalone process that it runs had started before; 0 after hibernation.
     """
@@ -85,6 +86,7 @@ class Executor:
         self.is_retiring = False
         self.has_late_source = False
         self.own_work = OwnWork()
+        self.cut_off: tuple[Attempt | None, str] = (None, "")
         self.guest_home: Path | None = None
         self.restarts = 0
 

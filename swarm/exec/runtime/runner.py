@@ -46,7 +46,7 @@ from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
-from swarm.exec.runtime.failures import AttemptFailed, failure_of
+from swarm.exec.runtime.failures import AttemptFailed, failure_of, node_failure
 from swarm.exec.runtime.functions import PythonRunner, imports_of
 from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs.commands import run_program
@@ -463,6 +463,11 @@ class Runner:
 
     def _failure_of(self, error: BaseException, attempt: Attempt) -> Failure:
         if isinstance(error, AttemptFailed):
+            if current.cut_off == (attempt, error.failure.message):
+                # A leader has given this run up, and after a partition another may wait for it again.
+                return node_failure(
+                    "its own tasks were cancelled while it was out of reach"
+                )
             failure = self._fence.explained(
                 self._environment.packages.explained(error.failure), attempt.memory_bytes, attempt.disk_bytes
             )
