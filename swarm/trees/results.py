@@ -252,15 +252,17 @@ class ResultWriter:
             if target.is_dir() and not target.is_symlink():
                 with contextlib.suppress(OSError):  # it has files that the task did not see
                     target.rmdir()
-            elif (
-                target.is_symlink() or original.is_at(target) or self._is_of_a_run(target)
-            ) and not self._is_edited(target):
+            elif self._may_delete(target, original):
                 self._before_change(target)
                 if self._keep:
                     self._keep(target)
                 target.unlink()
             else:
                 self._say(f"{target} {EDITED}, so it is kept although a task deleted it")
+
+    def _may_delete(self, target: Path, original: Original) -> bool:
+        is_known = target.is_symlink() or original.is_at(target) or self._is_of_a_run(target)
+        return is_known and not self._is_edited(target)
 
     def _note_claim(self, name: str, subject: str, key: str, is_forced: bool) -> None:
         target = self._writer.place(name)

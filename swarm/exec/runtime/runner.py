@@ -465,9 +465,7 @@ class Runner:
         if isinstance(error, AttemptFailed):
             if current.cut_off == (attempt, error.failure.message):
                 # A leader has given this run up, and after a partition another may wait for it again.
-                return node_failure(
-                    "its own tasks were cancelled while it was out of reach"
-                )
+                return node_failure("its own tasks were cancelled while it was out of reach")
             failure = self._fence.explained(
                 self._environment.packages.explained(error.failure), attempt.memory_bytes, attempt.disk_bytes
             )
