@@ -1,7 +1,7 @@
 """What a node asks of an executor while that runs a script or command, and so does not read its channel.
 
-Requests and answers are files in the executor's scratch folder. The node follows no link there, and waits for
-no pipe, since a task may have made them.
+Requests and answers are the targets of links in the executor's scratch folder. A link appears whole, and the
+node follows none that a task has made.
 """
 
 from __future__ import annotations
@@ -16,9 +16,6 @@ SCRATCH_VARIABLE: Final = "SWARM_SCRIPT_SCRATCH"
 """Tells a script the scratch folder of its executor."""
 STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
-_REQUEST: Final = f"{_SNAPSHOT}."
-"""Begins the name of a request, which goes on with its token and its subject."""
-_ANSWER_BYTES_MAX: Final = 1000
 _OFFER_S: Final = 0.5
 """An executor looks for requests about three times a second."""
 WITH_FILES: Final = "files"
@@ -47,48 +44,41 @@ def request_snapshot(home: Path, token: str, subject: str) -> str:
 
     A request that is not taken soon is withdrawn, since its task may just have ended.
     """
-    request = home / f"{_REQUEST}{token}.{subject}"
-    if not _answer_to(home, token):
-        with contextlib.suppress(OSError):  # it is made already, or has just been taken
-            request.touch(exist_ok=False)
+    request, answer = home / _SNAPSHOT, home / f"{_SNAPSHOT}-{token}"
+    if not _read(answer):
+        with contextlib.suppress(OSError):  # one request at a time
+            request.symlink_to(f"{token}.{subject}")
             give_up_at = time.monotonic() + _OFFER_S
-            while os.path.lexists(request):
+            while _read(request).startswith(token):
                 request.unlink() if time.monotonic() > give_up_at else time.sleep(_OFFER_S / 20)
-    return _answer_to(home, token)
+    return _read(answer)
 
 
 def take_snapshot_request(home: Path) -> tuple[str, str] | None:
     """In the executor: return the token and the subject of a request that has no answer yet."""
-    with contextlib.suppress(OSError):
-        for request in home.glob(f"{_REQUEST}*"):
-            request.unlink(missing_ok=True)
-            token, _, subject = request.name.removeprefix(_REQUEST).partition(".")
-            if not _answer_to(home, token):
-                return token, subject
-    return None
+    token, _, subject = _read(home / _SNAPSHOT).partition(".")
+    if not token:
+        return None
+    (home / _SNAPSHOT).unlink(missing_ok=True)
+    return None if _read(home / f"{_SNAPSHOT}-{token}") else (token, subject)
 
 
 def answer_snapshot_request(home: Path, token: str, answer: str) -> None:
     """In the executor: answer a request."""
     with contextlib.suppress(OSError):
-        draft = home / f"{_SNAPSHOT}-{token}.new"
-        draft.write_bytes(os.fsencode(answer[:250]))
+        (draft := home / f"{_SNAPSHOT}-{token}.new").symlink_to(answer[:250])
         draft.replace(draft.with_suffix(""))
 
 
 def clear_snapshot_requests(home: Path) -> None:
     """In the executor: remove the requests and answers of a task that has ended."""
     with contextlib.suppress(OSError):
-        for file in home.glob(f"{_SNAPSHOT}*"):
-            file.unlink()
+        for link in home.glob(f"{_SNAPSHOT}*"):
+            link.unlink()
 
 
-def _answer_to(home: Path, token: str) -> str:
+def _read(link: Path) -> str:
     try:
-        descriptor = os.open(home / f"{_SNAPSHOT}-{token}", os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-        try:
-            return os.fsdecode(os.read(descriptor, _ANSWER_BYTES_MAX))
-        finally:
-            os.close(descriptor)
+        return os.readlink(link)  # noqa: PTH115 - it is no path
     except OSError:
         return ""
