@@ -146,7 +146,8 @@ def _size_of(path: Any) -> int:
 def _module_bytes(names: list[str]) -> int:
     """Return what was read to import some modules."""
     modules = [vars(one) for one in map(sys.modules.get, names) if type(one) is type(sys)]
-    specs = [spec for one in modules if getattr(spec := one.get("__spec__"), "cached", None)]
+    all_specs: list[Any] = [module.get("__spec__") for module in modules]
+    specs = [spec for spec in all_specs if getattr(spec, "cached", None)]
     return sum([_size_of(spec.cached) or _size_of(spec.origin) for spec in specs if spec])
 
 

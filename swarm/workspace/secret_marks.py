@@ -28,7 +28,8 @@ def mark_secret(root: str, status: os.stat_result) -> None:
 
 def marked_secrets(root: str, names: Iterable[str]) -> list[str]:
     """Return the marked files among some below `root`; every placeholder, if the marks cannot be found."""
-    hooks = [one for one in os.environ.get("PYTHONPATH", "").split(os.pathsep) if one.endswith(_HOOKS)]
+    search_path = os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    hooks = [folder for folder in search_path if folder.endswith(_HOOKS)]
     if not hooks:
         return [name for name in names if not is_filled(Path(root, name), is_on_node=True)]
     found = []
