@@ -3,6 +3,7 @@
 import json
 import re
 
+import psutil
 import pytest
 
 from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
@@ -84,6 +85,34 @@ def test_each_run_is_a_job_that_builds_on_the_last(project, name):
     wait_for(lambda: fetched()[-1].split()[2] == "5", 120.0, "a run with the new document")
     names = {path.name for path in project.folder.iterdir()}
     assert names == {"pyproject.toml", ".gitignore", "docs", "private", "night.py", "out", "lines.txt"}
+
+
+def test_a_run_has_the_files_of_one_that_was_stopped_as_its_job_ended(project, name):
+    script = """
+import swarm, time
+number = len(open("log").readlines())
+print("began", number, flush=True)
+time.sleep(0 if number else 3)
+print(number, file=open("log", "a"))
+"""
+    project.write({"pyproject.toml": "", "night.py": script, "log": ""})
+    project.run(*ADD, name, "*/2 * * * * *", "--", "python", "night.py")
+    printed(project, name, "began 0")
+    words = {"cron", "submit", name}
+    found = [one for one in psutil.process_iter(["cmdline"]) if words <= {*(one.info["cmdline"] or ())}]
+    (client,) = found
+    client.suspend()
+
+    def is_done():
+        jobs = json.loads(project.run("jobs", "--json").out)
+        return any(job["name"].startswith(f"{name} 2") and job["state"] == "done" for job in jobs)
+
+    try:
+        wait_for(is_done, 60.0, "the end of the job")
+    finally:
+        client.kill()
+    assert printed(project, name, r"began (\d+)", 3)[:3] == ["0", "1", "2"]
+    assert "refresh" not in project.run("cron", "refresh", name).err
 
 
 def test_a_run_that_is_fetched_after_a_refresh_is_no_edit(project, name):

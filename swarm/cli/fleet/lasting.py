@@ -232,7 +232,7 @@ def _start(
         cure = f"`swarm {namespace} refresh {shlex.quote(name)}` sends them again"
     except OSError as error:
         cure = f"to renew it, end it and start it again ({error.filename}: {error.strerror})"
-    if "environment" in options:
+    if "environment" in options and not given.get("is_refresh"):
         complain(f"{name} holds a snapshot of your files and does not see later changes; {cure}")
     return pid
 

@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.jobs.detached.schedule_jobs import runs_of
+from swarm.cli.jobs.detached.schedule_jobs import has_succeeded, runs_of, save_run
 from swarm.cli.shared import connect
+from swarm.client.management.destinations import destination_of, record_destination
 from swarm.client.management.queries import ENDED
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.exec.ipc.environment import DUE_VARIABLE
@@ -69,6 +70,24 @@ def project_of_runs(opened: Mesh, argv: Sequence[str]) -> tuple[Path, list[Path]
     return Path.cwd(), []
 
 
+def _finish_last_run(opened: Mesh, name: str) -> bool:
+    """End a run whose client was stopped or lost, and save its files; return False if those are lost."""
+    runs = runs_of(opened, name)
+    if running := [row for row in runs if row["state"] not in ENDED]:  # runs must not overlap
+        for row in running:
+            with contextlib.suppress(SwarmError):  # it has just ended
+                opened.call("cancel", {"job": row["job"]})
+        runs = runs_of(opened, name)
+    if not runs or not has_succeeded(last := runs[-1]):
+        return True
+    destination = destination_of(last["job"])  # only the node that has submitted it has one
+    if destination is None or destination.is_saved or destination.folder != str(Path.cwd()):
+        return True
+    is_saved = save_run(opened, last, runs, Path.cwd())
+    record_destination(last["job"], destination._replace(is_saved=True))
+    return is_saved
+
+
 @click.command("submit", hidden=True, context_settings={"allow_interspersed_args": False})
 @click.option("--start", default=".", help="The subfolder in which it starts.")
 @click.argument("name")
@@ -79,12 +98,10 @@ def submit_run_command(ctx: click.Context, start: str, name: str, words: tuple[s
     from swarm.cli.submit.command import submit_command
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that a stop cancels the job
-    with connect(None, "", "swarm cron") as opened:
-        for row in runs_of(opened, name):
-            if row["state"] not in ENDED:  # its client was lost, and runs must not overlap
-                with contextlib.suppress(SwarmError):  # it has just ended
-                    opened.call("cancel", {"job": row["job"]})
     os.chdir(start)
+    with connect(None, "", "swarm cron") as opened:
+        if not _finish_last_run(opened, name):
+            return 1
     options = ["--no-stdin", f"--name={name} {os.environ[DUE_VARIABLE]}", *words]
     with submit_command.make_context("submit", options, ctx) as inner:
         return int(submit_command.invoke(inner))

@@ -52,31 +52,44 @@ def forget_runs(opened: Mesh, name: str) -> None:
         log.add("runs", row["job"])
 
 
-def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
-    """Save the files of the runs that have succeeded since the last call, in order; return the exit code."""
+def has_succeeded(run: dict[str, Any]) -> bool:
+    """Return whether the files of an ended run count. It may be cancelled while its result is copied."""
+    return bool(run["state"] == "done" or (run["state"] == "cancelled" and run["tasks"]["done"]))
+
+
+def save_run(opened: Mesh, run: dict[str, Any], runs: list[dict[str, Any]], folder: Path) -> bool:
+    """Save the files of one of a schedule's runs; return False if the mesh has lost them."""
     from swarm.cli.jobs.saving.delivery import Delivery
     from swarm.client.management.results import list_results
     from swarm.workspace.folders.added import project_around
 
+    project = project_around(folder)
+    delivery = Delivery(
+        folder,
+        None,
+        False,
+        is_tree=True,
+        mtime=time_of_run(run["name"]),
+        run_times={time_of_run(row["name"]) for row in runs},
+        origins=(str(folder), str(project)) if project else (),  # the job has those of its node
+    )
+    delivery.prepare()
+    delivery.deliver(opened, list(list_results(opened, run["job"], say=complain)[1]))
+    return not delivery.lost
+
+
+def save_runs(opened: Mesh, name: str, folder: Path, age_s: float) -> int:
+    """Save the files of the runs that have succeeded since the last call, in order; return the exit code."""
     log = _saved_runs()
     runs = runs_of(opened, name)
     new = [row for row in runs if row["state"] in ENDED and not log.has("runs", row["job"])]
     if age_s > _KEPT_S and runs[:1] == new[:1]:
         cure = f"`swarm results {name} --save DIR` fetches the files that the nodes have"
         complain(f"the jobs of earlier runs have expired; {cure}")
-    project = project_around(folder)
-    origins = (str(folder), str(project)) if project else ()  # the job has those of its node
-    run_times = {time_of_run(row["name"]) for row in runs}
     done = 0
     for row in new:
-        if row["state"] == "done":
-            mtime = time_of_run(row["name"])
-            delivery = Delivery(
-                folder, None, False, is_tree=True, mtime=mtime, run_times=run_times, origins=origins
-            )
-            delivery.prepare()
-            delivery.deliver(opened, list(list_results(opened, row["job"], say=complain)[1]))
-            if delivery.lost:  # later runs have built on its files
+        if has_succeeded(row):
+            if not save_run(opened, row, runs, folder):  # later runs have built on its files
                 return 1
             done += 1
         else:
