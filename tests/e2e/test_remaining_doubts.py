@@ -179,3 +179,22 @@ def test_a_workflow_whose_function_lacks_a_program_fails(laptop):
     task = {"id": "read", "call": "os:system", "args": ["readpage a > b"]}
     write({"a": "1", "flow.json": json.dumps({"tasks": [task]})})
     assert "start readpage" in laptop.run("submit", "flow.json", code=1)[1]
+
+
+CRASHING = "sh -c 'kill -ILL $$' | cat > a"
+FUNCTION = f"import os, swarm; swarm.connect().submit(lambda: os.system({CRASHING!r})).result()"
+
+
+@pytest.mark.usefixtures("only_here")
+@pytest.mark.parametrize(
+    "words",
+    [("map", "a", "--", "sh", "job.sh", "{}"), ("submit", "script.py"), ("submit", "function.py")],
+    ids=["command", "script", "function"],
+)
+def test_a_hidden_crash_that_cannot_be_repeated_at_home_fails(laptop, words):
+    write({"a": "1", "job.sh": CRASHING, "script.py": f"import os; os.system({CRASHING!r})"})
+    write({"function.py": FUNCTION})
+    assert "signal 4" in laptop.run(*words, code=1)[1]
+    assert Path("a").read_text() == "1"
+    laptop.run(words[0], "--allow-missing", *words[1:])
+    assert Path("a").read_text() == ""

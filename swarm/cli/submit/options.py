@@ -331,6 +331,7 @@ def _refuse_what_only_this_shell_has(words: Sequence[str]) -> None:
 def follow_submitter(opened: Mesh, args: JobArguments, is_map: bool) -> Submitter:
     """Return what tasks are to know of this shell, and send it unless the job's id would depend on it."""
     from swarm.client.inference.settings import watched_variables
+    from swarm.client.specs.allowed_misses import allows_missing
     from swarm.core.ids import short
     from swarm.exec.ipc.submitter import this_shell
     from swarm.exec.ipc.variables import NODE_ID_VARIABLE
@@ -343,6 +344,7 @@ def follow_submitter(opened: Mesh, args: JobArguments, is_map: bool) -> Submitte
         is_checked=is_map and not args.unchecked,
         variable_names=watched_variables(),
         is_judged=True,
+        allows_missing=allows_missing(),
     )
     if opened.shell_settings is not None and not args.idempotency_key:
         opened.shell_settings.submitter = submitter.variables()

@@ -167,6 +167,7 @@ class Settings:
         names = watched_variables() if is_on_laptop else shell.variable_names
         shell = shell._replace(
             is_judged=True,
+            allows_missing=shell.allows_missing or allows_missing(),
             variable_names=sorted({*names, *(() if allows_missing() else self._secrets)}),
             unsent=[*self.unsent, *[f"--env {name}" for name in self._secrets]]
             if self.submitter

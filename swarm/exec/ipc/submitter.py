@@ -33,6 +33,7 @@ class Submitter(NamedTuple):
         secret_names: of the variables that the work names, and that only `home` gets.
         secret_file, secret_version: see `swarm.client.inference.secret_file`.
         unsent: the options that would send all that the work is known to name and to lack.
+        allows_missing: whether work may succeed although one of its programs has crashed.
     """
 
     home: list[str]
@@ -48,6 +49,7 @@ class Submitter(NamedTuple):
     secret_file: str = ""
     secret_version: str = ""
     unsent: Sequence[str] = ()
+    allows_missing: bool = False
 
     def variables(self) -> dict[str, str]:
         """Return what :func:`enter_submitter` reads."""

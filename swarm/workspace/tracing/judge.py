@@ -24,6 +24,8 @@ from typing import Final, NamedTuple
 from swarm.workspace.tracing.trace import HARD_LINKS, Child, Trace
 
 _SIGINT, _SIGPIPE, _SIGTERM = 2, 13, 15  # of Linux, whatever system judges
+_FAULTS: Final = (4, 6, 7, 8, 11)
+"""SIGILL, SIGABRT, SIGBUS, SIGFPE and SIGSEGV. Any other signal may be the work's own, as for a timeout."""
 _GOOD_ENDS: Final = (0, -_SIGPIPE, 128 + _SIGPIPE)
 _GOOD_ENDS_OF_WORKERS: Final = (*_GOOD_ENDS, -_SIGTERM, None)
 _MAY_BE_DENIED: Final = (
@@ -106,6 +108,14 @@ def unstarted(trace: Trace) -> list[str]:
     if HARD_LINKS in trace.denied and not all(map(_has_ended_well, trace.children)):
         names.append("ln")  # a phone has that program, but it cannot work there
     return names
+
+
+def crashes(trace: Trace) -> list[Doubt]:
+    """Return the doubts about programs that have crashed, or whose libraries could not be loaded."""
+    ends = [-signal for signal in _FAULTS]
+    if not any([one.was_tried for one in trace.missing]):  # for which `env` and shells exit with 127
+        ends.append(127)
+    return [one for one in judge(trace) if one.status in ends]
 
 
 def _has_ended_well(child: Child) -> bool:

@@ -31,7 +31,8 @@ def allow_missing_option(command: C) -> C:
         expose_value=False,
         callback=lambda _ctx, _option, value: value and os.environ.update({ALLOW_MISSING_VARIABLE: "1"}),
         help="Succeed even if tasks looked in vain for files or programs that only this computer has, "
-        "or stored a path that only their node has. --allow-missing=PATH accepts only that file or folder.",
+        "hid a crash, or stored a path that only their node has. "
+        "--allow-missing=PATH accepts only that file or folder.",
     )(command)
 
 

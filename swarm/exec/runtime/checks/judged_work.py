@@ -6,6 +6,7 @@ On a node that is not the submitter's   What follows
 A withheld file or variable is needed   The watcher has stopped the work. Its evidence sends it home
 A program or outside file differs       The same for a script, at its first attempt. A function fails in a
                                         way that moves it to any other node
+A program has crashed unnoticed         The work fails, and its evidence sends it home
 Any other doubt                         A function gets evidence, and so does a graph's function that raises
 ======================================  =====================================================================
 
@@ -21,12 +22,12 @@ from typing import TYPE_CHECKING, Any, final
 from swarm.exec.ipc.submitter import is_home, submitter
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.current import current
-from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.failures import AttemptFailed, sendable, wrong_result
 from swarm.exec.runtime.import_probes import sitecustomize as import_probes
 from swarm.exec.runtime.start_errors import not_found
 from swarm.wire.messages import KIND_PYTHON
 from swarm.workspace.paths import scratch_of
-from swarm.workspace.tracing.judge import judge, unstarted
+from swarm.workspace.tracing.judge import crashes, judge, unstarted
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
@@ -68,7 +69,12 @@ class JudgedWork:
                 self._judge(attempt, has_failed=True)
             raise
         if attempt.trace is not Attempt.trace or attempt.number > 1:
-            self._judge(attempt, has_failed=False)
+            is_believed = self._is_home or attempt.is_process or submitter().allows_missing
+            crashed = [] if is_believed else crashes(attempt.trace)
+            self._judge(attempt, has_failed=False, has_crash=bool(crashed))
+            if crashed:
+                cure = "repair the program there, or accept the results with --allow-missing"
+                raise wrong_result(sendable(f"it went on although {crashed[0].text} on this node; {cure}"))
         return outputs
 
     def _traced(self, attempt: Attempt, work: Callable[[], list[Any]]) -> list[object]:
@@ -90,12 +96,12 @@ class JudgedWork:
                 if observed and attempt.kind == KIND_PYTHON:  # a program has a trace of its own
                     attempt.trace, *_ = observed
 
-    def _judge(self, attempt: Attempt, has_failed: bool) -> None:
+    def _judge(self, attempt: Attempt, has_failed: bool, has_crash: bool = False) -> None:
         # A reviewed command has sent its evidence already, and the messages of a process cannot be undone.
         if attempt.has_evidence or attempt.is_process:
             return
         if attempt.kind != KIND_PYTHON:
-            needs_home = not self._is_home and bool(attempt.lack or attempt.trace.outside)
+            needs_home = not self._is_home and bool(attempt.lack or attempt.trace.outside or has_crash)
         elif self._is_home:  # from a second run, the leader learns which doubts are harmless
             attempt.trace = self._own_trace(attempt.trace)
             needs_home = attempt.number > 1
