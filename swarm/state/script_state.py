@@ -30,6 +30,8 @@ class ScriptState(NamedTuple):
         settings: by module, the pickle of the values that differ from the defaults of `LIBRARIES`.
         assigned: by module, the pickles of the attributes that the script assigns, by their paths.
         seeds: by module, the state of its generator if the script has seeded that.
+        unchanged, undrawn: in a detached graph, the variables that the function must not change, and those
+            from whose generators it must not draw, each with the error.
     """
 
     loggers: dict[str, LoggerState]
@@ -40,6 +42,8 @@ class ScriptState(NamedTuple):
     settings: dict[str, bytes]
     assigned: dict[str, dict[str, bytes]]
     seeds: dict[str, Any]
+    unchanged: dict[Variable, str] = {}  # noqa: RUF012 - a default
+    undrawn: dict[Variable, str] = {}  # noqa: RUF012
 
 
 class Report(NamedTuple):

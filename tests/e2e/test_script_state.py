@@ -27,6 +27,7 @@ def chain(*functions, edges=True, **options):
     if sys.argv[1] == "futures":
         return mesh.gather([*map(mesh.submit, functions)])
     graph = graph_of(*functions, edges=edges)
+    options["detach"] = sys.argv[1] == "detached"
     return [*mesh.run_graph(graph, keep=list(graph), **options).results().values()]
 apart = functools.partial(chain, edges=False)
 mesh = sys.argv[1] != "local" and swarm.connect()
@@ -280,6 +281,22 @@ def test_a_change_that_a_later_task_reads_fails_with_its_name(run, name, form):
     assert f"reads {name}" in ran.stderr, ran.stderr
 
 
+@pytest.mark.parametrize("name", MISSED | SAME_NUMBERS)
+def test_a_detached_graph_fails_although_its_program_has_ended(run, name):
+    leaving = """
+def chain(*functions, edges=True):
+    print(mesh.run_graph(graph_of(*functions, edges=edges), detach=True).id, flush=True)
+apart = functools.partial(chain, edges=False)
+"""
+    helper = f"import random\nRNG = random.Random()\ndef draw(): return RNG.random()\n{SHARING}"
+    job = run(leaving + (MISSED | SAME_NUMBERS)[name], "graph", helper=helper).stdout.strip()
+    attach = (
+        f"import subprocess; sys.exit(subprocess.call([sys.executable, '-m', 'swarm', 'attach', {job!r}]))"
+    )
+    ran = run(attach, "local")
+    assert (ran.returncode, name in ran.stderr) == (1, True), ran.stderr
+
+
 @pytest.mark.gate
 def test_a_dependent_future_a_function_after_itself_and_a_reused_task_fail_too(run):
     source = "ROWS = []\nfirst = mesh.submit(lambda: ROWS.append(1))\n"
@@ -292,7 +309,7 @@ def test_a_dependent_future_a_function_after_itself_and_a_reused_task_fail_too(r
     assert "reads 'ROWS'" in run(source % "len(ROWS)", "graph").stderr
 
 
-@pytest.mark.parametrize("form", ["graph", "futures"])
+@pytest.mark.parametrize("form", ["graph", "futures", "detached"])
 def test_changes_that_no_later_task_needs_are_allowed(run, form):
     source = CLASS + dedent("""
     import helper

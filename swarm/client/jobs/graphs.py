@@ -168,6 +168,8 @@ def add_graph(
     builder = job.builder
     builder.guard.order_by(plan.graph)
     builder.snapshots.is_attended = job.is_graph and not builder.is_detached
+    if builder.is_detached:
+        _forbid_shared_state(job, plan)
     batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
     with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(plan.graph) as works:
@@ -210,6 +212,21 @@ def add_graph(
         steps.finish()
     job.is_complete = True
     return futures
+
+
+def _forbid_shared_state(job: ClientJob, plan: GraphPlan) -> None:
+    from swarm.client.state.detached import forbidden_uses  # only a detached graph needs it
+
+    functions: list[object] = []
+    for task in plan.tasks:
+        work = task.attributes.get("task")
+        if work is None and "call" in task.attributes and "executor" not in task.attributes:
+            with naming_task(task.key):
+                work = import_function(str(task.attributes["call"]), plan.folder)
+        function = work.function if isinstance(work, Call | Preset) else work
+        functions.append(function if callable(function) else None)
+    for function, unchanged, undrawn in forbidden_uses(plan.tasks, functions):
+        job.builder.snapshots.forbid(function, unchanged, undrawn)
 
 
 def _fan_outs_of(job: ClientJob, plan: GraphPlan, steps: StepBuilder | None) -> GraphFanOuts | None:

@@ -93,13 +93,11 @@ class StateGuard:
         if function is self.last and not arguments:
             return
         for variable, (change, changer, mark) in self._changes.copy().items():
-            is_missed = _kind_of(function) != _kind_of(changer) and change.is_missed_by(
-                self._caller(function)
-            )
+            is_missed = kind_of(function) != kind_of(changer) and change.is_missed_by(self._caller(function))
             if is_missed:
                 self._changes.pop(variable, None)  # or a notebook could never go on
                 if mark == _mark_of(variable, changer):  # else the program has set it since
-                    raise GraphError(_missed(function, changer, variable))
+                    raise GraphError(why_missed(function, changer, variable))
         self._is_used = True
         self._runs.append(_Run(first, function, generators.generators_in(arguments) if arguments else []))
         self.last = None if arguments else function
@@ -169,15 +167,15 @@ class StateGuard:
         change = Change(variable, self._caller(changer))
         if self._graph is None:
             self._changes[variable] = change, changer, _mark_of(variable, changer)
-            others = [other for other in runs if _kind_of(other.function) != _kind_of(changer)]
+            others = [other for other in runs if kind_of(other.function) != kind_of(changer)]
             later = [other.first for other in others if other.first > task]
         else:
-            kind = id(changer) if variable[0] == HELD else _kind_of(changer)
+            kind = id(changer) if variable[0] == HELD else kind_of(changer)
             later = self._descendants(task, self._searched[variable, kind])
         readers = {id(other.function): other.function for index in later if (other := _run_of(index, runs))}
         for reader in readers.values():
             if change.is_missed_by(self._caller(reader)):
-                return _missed(reader, changer, variable)
+                return why_missed(reader, changer, variable)
         return ""
 
     def _caller(self, function: object) -> Caller:
@@ -206,7 +204,7 @@ def _run_of(task: int, runs: list[_Run]) -> _Run | None:
     return runs[at - 1] if at else None
 
 
-def _kind_of(function: object) -> int:
+def kind_of(function: object) -> int:
     """Return what is equal for the closures and bound methods of one function."""
     return id(getattr(function, "__code__", function))
 
@@ -218,7 +216,8 @@ def _mark_of(variable: Variable, function: object) -> object:
     return sys.modules.get(variable[0]), id(value), fingerprint(value, set(own_modules()))
 
 
-def _missed(reader: object, changer: object, variable: Variable) -> str:
+def why_missed(reader: object, changer: object, variable: Variable) -> str:
+    """Return the error for a function that reads what another has changed."""
     return (
         f"{function_name(reader)!r} reads {shown(variable)!r}, which {function_name(changer)!r} has changed "
         "only in its own process; return the value, and pass it on as an argument"

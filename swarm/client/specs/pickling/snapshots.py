@@ -21,6 +21,7 @@ from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import SENT, SentModules, assignments
 from swarm.serialization.serialize import (
     ALL_PARTS,
+    PROTOCOL,
     ReferenceInside,
     dump_function,
     function_fingerprint,
@@ -34,6 +35,7 @@ from swarm.wire.messages import ENCODING_PICKLE
 if TYPE_CHECKING:
     from swarm.serialization.caching.witness import Witness
     from swarm.serialization.shared_parts import Objects
+    from swarm.state.global_watch import Variable
 
 CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the pickles that are kept for functions which are submitted again unchanged."""
@@ -184,6 +186,8 @@ class Snapshots:
         self.is_attended = is_attended
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
+        self._forbidden: dict[int, tuple[dict[Variable, str], dict[Variable, str]]] = {}  # by `_code_id`
+        self._restricted: dict[tuple[int, Captured], Captured] = {}
         self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
 
     def take(self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None) -> Snapshot:
@@ -221,12 +225,29 @@ class Snapshots:
             taken.sharing = Sharing(Snapshot(data, python), whole.parts, ids)
         return taken.sharing
 
+    def forbid(self, function: object, unchanged: dict[Variable, str], undrawn: dict[Variable, str]) -> None:
+        """Add to those fields of the `ScriptState` for all functions with the same code."""
+        if unchanged or undrawn:
+            changes, draws = self._forbidden.setdefault(_code_id(_innermost(function)), ({}, {}))
+            changes.update(unchanged)
+            draws.update(undrawn)
+
+    def _with_forbidden(self, state: Captured, code: int) -> Captured:
+        if (code, state) not in self._restricted:
+            unchanged, undrawn = self._forbidden[code]
+            whole = pickle.loads(state.data)._replace(unchanged=unchanged, undrawn=undrawn)
+            data = pickle.dumps(whole, PROTOCOL)
+            self._restricted[code, state] = Captured(data, state.counted, True, state.is_needed)
+        return self._restricted[code, state]
+
     def _setting(self, function: Any) -> _Setting:
-        while type(function) is not FunctionType and (inner := _inside(function)) is not None:
-            function = inner
+        if type(function) is not FunctionType:
+            function = _innermost(function)
         module = str(getattr(function, "__module__", ""))
         if not module.startswith("swarm."):
             state = capture(True, self.is_attended)
+            if self._forbidden and (code := _code_id(function)) in self._forbidden:
+                state = self._with_forbidden(state, code)
         elif self.shows_output and not module.startswith("swarm.pools."):  # which bring a state of their own
             state = capture(False, False)
         else:
@@ -294,6 +315,16 @@ def _is_closure(function: Any) -> bool:
 
 def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callable[..., Any]:
     return Labelled(function, outputs) if outputs and outputs != numbered(len(outputs)) else function
+
+
+def _code_id(function: object) -> int:
+    return id(getattr(function, "__code__", function))
+
+
+def _innermost(function: object) -> object:
+    while type(function) is not FunctionType and (inner := _inside(function)) is not None:
+        function = inner
+    return function
 
 
 def _inside(function: object) -> object:

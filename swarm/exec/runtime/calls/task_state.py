@@ -1,6 +1,7 @@
 """Gives each call the `ScriptState` of its function, and reports what the call has done to that state.
 
-The script judges the reports (`swarm.client.state.guard`), since only it knows the other tasks.
+The script judges the reports (`swarm.client.state.guard`), since only it knows the other tasks. For a
+detached graph it has done so in advance (`swarm.client.state.detached`).
 """
 
 from __future__ import annotations
@@ -162,6 +163,10 @@ class TaskState:
                     why = f"draws from {module}, which your program has seeded, and may run without it"
                     raise wrong_result(f"{attempt.name!r} {why}; {CURE_FOR_DRAWS}")
                 report.draws[(module, "", ""), 0] = draw
+        errors = [self._state.unchanged.get(variable) for variable in sorted(report.changed)]
+        errors += [self._state.undrawn.get(variable) for variable, _ in report.draws]
+        for error in filter(None, errors):
+            raise wrong_result(error)
         if any(report):
             attempt.report = pickle.dumps(report)
             self._teller.tell_script(attempt.report)
