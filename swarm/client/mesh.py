@@ -210,6 +210,7 @@ class Mesh:
         """Take those two arguments of :func:`connect`, before anything is submitted."""
         self._folder = SessionFolder(workspace, environment)
         self._jobs.prepare = self._folder.take_files_of
+        self._jobs.check = self._folder.refuse_missed_changes
         self.task_defaults = self._folder.project.task_defaults
         self._plain = Submitter(self, {})
         self.use_environment(environment)

@@ -117,6 +117,16 @@ class SessionFolder:
         assert self.own is not None, "it has a folder"
         return self.own.pinned(self.environment)
 
+    def refuse_missed_changes(self) -> None:
+        """Raise StorageError if calls were given an earlier version of a file than the program had."""
+        if self._by_folder:
+            from swarm.client.specs.allowed_misses import refuse_faults
+            from swarm.client.specs.environments import workspace_of
+            from swarm.workspace.project import why_missed
+
+            workspaces = filter(None, map(workspace_of, set(self._by_folder.values())))
+            refuse_faults([why_missed(names) for one in workspaces if (names := one.missed_changes())])
+
     def current(self) -> bytes:
         """Return the environment with a live workspace of the current folder; raises ConfigError."""
         try:

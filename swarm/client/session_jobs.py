@@ -55,6 +55,7 @@ class SessionJobs:
     Attributes:
         script: the job of the script that this program is, if that may run again; else "".
         prepare: is given each job that takes the session's tasks, before it starts.
+        check: raises a failure that belongs to no task.
         of_calls: the graphs whose futures stand for the session's own.
         is_closing: whether new work is refused.
     """
@@ -65,6 +66,7 @@ class SessionJobs:
         self._is_private: Final = is_private
         self.script = ""
         self.prepare: Callable[[ClientJob], object] = id
+        self.check: Callable[[], object] = bool
         self.of_calls: Final = weakref.WeakSet[ClientJob]()
         self.is_closing = False
         self._mesh: Final = mesh
@@ -303,6 +305,7 @@ class SessionJobs:
                 failures.append(job.failures.get(task) or next(iter(job.failures.values())))
         for failure in filter(None, failures):
             raise fresh(failure)
+        self.check()
         for job in self._all():
             if job.unretrieved.first_unread():
                 job.unretrieved.fail_unless_read()

@@ -58,7 +58,8 @@ class Mentions:
 
     Attributes:
         read: what may be read.
-        named: the paths that are no guess: words of the command line, and imported modules.
+        named: the code that is run: the program, its script, and imported modules.
+        words: the paths among the words of the command line, which the work may never open.
         adrift: the rest of what is read below a folder of unknown name; "*" if such a folder is listed.
         written: what is only written, so that just its folder is needed.
         made: what is created by a call that fails if it exists, and is removed nowhere.
@@ -71,6 +72,7 @@ class Mentions:
     def __init__(self, arguments: Sequence[str] = ()) -> None:
         self.read: Final[set[str]] = set()
         self.named: Final[set[str]] = set()
+        self.words: Final[set[str]] = set()
         self.adrift: Final[set[str]] = set()
         self.written: Final[set[str]] = set()
         self.made: Final[set[str]] = set()

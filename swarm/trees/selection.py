@@ -61,7 +61,7 @@ class Selection:
     Attributes:
         files: files and folders by their paths on the node. A folder does not bring its content.
         scripts: the Python files among them that are run.
-        named: the paths that the command line names, which may be sent although they look private.
+        named: the code that is run, which may be sent although they look private.
         withheld: why something that is mentioned is not sent, by its path.
     """
 
@@ -330,8 +330,15 @@ def mentions_of(words: Sequence[str], variables: Collection[str] = ()) -> Mentio
     mentions.add_words([*words[bool(words) and not re.search(r"[./]", words[0]) :], *variables])
     line.add_words(variables)
     imported = {"__init__", "__main__", *".".join(mentions.modules).split(".")}
-    mentions.named.update(line.read, [file for file in modules if Path(file).stem in imported])
+    script = [word for word in words if word.lower().endswith((".py", ".pyw", *_SCRIPTS))][:1]
+    mentions.words.update(line.read)
+    mentions.named.update(line.read.intersection(map(_normal, [*words[:1], *script])))
+    mentions.named.update([file for file in modules if Path(file).stem in imported])
     return mentions
+
+
+def _normal(word: str) -> str:
+    return posixpath.normpath(word.replace(os.sep, "/"))
 
 
 def _read_script(name: str, mentions: Mentions) -> bool:

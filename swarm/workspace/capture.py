@@ -47,7 +47,7 @@ class Rules(NamedTuple):
 
     Attributes:
         is_whole: the user has named the folder, so only what `ignore` names stays behind.
-        named: what the command line names, in composed Unicode; that is never private.
+        named: the program and the folders that are arguments, in composed Unicode; they are never private.
         left_out: what tasks are not to find.
         spelled: the paths that the work names, as it spells them.
         is_on_node: the folder is a task's copy of a workspace, so what has arrived there may leave.

@@ -23,6 +23,7 @@ from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
 from swarm.trees.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.trees.privacy import composed, is_home, is_key
 from swarm.trees.secrets import CURE, MAY_BE_SECRET, PrivateFiles, may_be_secret, secrets_among, secrets_line
+from swarm.trees.secrets import PRIVATE as LOOKS_PRIVATE
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import absolute, listed
 from swarm.wire.facts import digest_of
@@ -51,6 +52,7 @@ from swarm.workspace.manifest import (
     Manifest,
     smallest_first,
 )
+from swarm.workspace.own_writes import OwnWrites
 from swarm.workspace.packs import chunks_in
 from swarm.workspace.paths import LASTING_VARIABLE, TREE_PREFIX, is_filled, is_withheld
 from swarm.workspace.source import ContentSource
@@ -145,6 +147,9 @@ class Workspace:
         self._scan_due_s = 0.0
         self._skipped_at = 0.0  # when a task last got a version that was not checked
         self._explained: set[str] = set()  # changes that tasks have made, or that were reported
+        self._own_writes = OwnWrites()
+        self._opened: list[str] = []  # the last names that the program has changed; it may still write there
+        self._missed: set[str] = set()
         self._preserved: set[tuple[object, ...]] = set()
         self._preserved_bytes = 0
         self._lock = threading.RLock()
@@ -305,6 +310,8 @@ class Workspace:
         if not hides_made:
             mentions.made.clear()
         self.selection.add_mentioned(mentions, [*without, *self._left_out])
+        for word in filter(os.path.isfile, mentions.words - mentions.named):
+            self._serve_if_private(absolute(word))
         for root in self._roots():
             for path in {*mentions.read, *mentions.written, *mentions.made}:
                 if path.startswith(f"{root}/"):
@@ -331,6 +338,14 @@ class Workspace:
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out
         self._left_out |= mentions.made
+
+    def _serve_if_private(self, path: Path) -> None:
+        """Let a private argument leave when a task opens it. It may be named only to be left out."""
+        if self.root in path.parents:
+            name = path.relative_to(self.root).as_posix()
+            reasons = self.selection.reasons_to_keep(name)
+            if reasons and reasons <= {LOOKS_PRIVATE, MAY_BE_SECRET}:
+                self._note_added({name: path}, ".", {name: name})
 
     def leave_out(self, names: Iterable[str]) -> None:
         """Hide paths from the tasks; call this before :meth:`scan`."""
@@ -570,15 +585,9 @@ class Workspace:
             if self._events is None:
                 return before
             touched, began_s = self._events.take(), time.monotonic()
-            if touched is None:
-                is_due = self._events.is_complete or began_s >= self._scan_due_s
-            else:
-                is_due = bool(touched)
-            if not (is_due or self._touched):
-                if touched is None:
-                    if not self._skipped_at:
-                        threading.Thread(target=self._check_after_burst, name="swarm files").start()
-                    self._skipped_at = time.time()
+            if not self._events.is_complete:
+                touched = self._touched_by_program(before, is_due=began_s >= self._scan_due_s)
+            if touched is not None and not (touched or self._touched):
                 return before
             returned, self._touched = self._touched, {""}  # after an error, the next call tries again
             entries = None if touched is None else self._updated(before, touched, returned)
@@ -587,6 +596,24 @@ class Workspace:
             start_s = max(self._scan_due_s, began_s - _SCAN_BURST_S / _SCAN_SHARE)
             self._scan_due_s = start_s + (time.monotonic() - began_s) / _SCAN_SHARE
             return self._entries
+
+    def _touched_by_program(self, before: dict[str, Entry], is_due: bool) -> set[str] | None:
+        """Without inotify: return the names that may have changed, None if the whole folder is to be read."""
+        moment = time.time()
+        paths = self._own_writes.take()
+        names = self._names_of(paths or ())
+        self._opened = [*[name for name in self._opened if name not in names], *names][-_RECENT_COUNT:]
+        self._explained.update(names)
+        if paths is None or is_due or self._touched:
+            return None
+        if not self._skipped_at:
+            threading.Thread(target=self._check_after_burst, name="swarm files").start()
+        self._skipped_at = moment
+        return names | {name for name in {*self._opened, *self._recent} if self._has_changed(name, before)}
+
+    def _names_of(self, paths: Iterable[str]) -> set[str]:
+        inside = [path for path in map(Path, paths) if self.root in path.parents or self.covers(path)]
+        return set(map(self._folders.name_of, inside))
 
     def _updated(
         self, before: dict[str, Entry], touched: set[str], returned: set[str]
@@ -635,7 +662,7 @@ class Workspace:
             self.ignore.reload()
         entries = self._capture()
         if self._skipped_at:
-            self._report_missed(before, entries)
+            self._note_missed(before, entries)
         _reuse(before, entries, entries, touched or ())
         return before if self._with_recent(entries, entries) == before else entries
 
@@ -645,27 +672,36 @@ class Workspace:
             time.sleep(_QUIET_S)
             with self._lock:
                 if seen == self._skipped_at:
-                    with contextlib.suppress(ConfigError):  # the next task gets that error
-                        self._report_missed(self.entries(), self._capture())
-                    return
+                    self.missed_changes()
                 seen = self._skipped_at
 
-    def _report_missed(self, before: dict[str, Entry], after: dict[str, Entry]) -> None:
-        """Name the files that had changed when a task was given their earlier version."""
+    def missed_changes(self) -> list[str]:
+        """Return the files that the program may have changed before a task got their earlier version."""
+        with self._lock:
+            if self._skipped_at:
+                with contextlib.suppress(ConfigError):  # the next task gets that error
+                    self._note_missed(self.entries(), self._capture())
+                self._skipped_at = 0.0
+            return sorted(self._missed)
+
+    def _note_missed(self, before: dict[str, Entry], after: dict[str, Entry]) -> None:
+        from swarm.workspace.tracing.libraries import has_hidden_code  # only a burst needs it
+
         missed, moment, self._skipped_at = [], self._skipped_at, 0.0
-        for name in {*before, *after} - self._explained - self.returned:
+        if not (self._own_writes.has_children or has_hidden_code()):
+            return  # another program's change has no order with the calls of a local run either
+        seen = {*self._explained, *self.returned, *self._recent, *self._names_of(self._own_writes.pending())}
+        for name in {*before, *after} - seen:
             old, new = before.get(name, Entry(0)), after.get(name, Entry(0))
-            if old[:4] != new[:4] and not new.is_folder:
+            if old[:4] != new[:4] and not new.is_folder and (new.state or old.state) not in WITHHELD:
                 path = self.root / name
                 with contextlib.suppress(OSError):
                     status = (path if new.mode else path.parent).lstat()
                     missed += [name] * (max(status.st_mtime, status.st_ctime) <= moment)
         if missed:
             self._explained.update(missed)
-            sys.stderr.write(
-                f"swarm: warning: some calls missed a change of {listed(sorted(missed))}, as they were "
-                "submitted faster than the folder can be checked; pass what changes as an argument\n"
-            )
+            self._missed.update(missed)
+            sys.stderr.write(f"swarm: {why_missed(sorted(missed))}\n")  # a notebook may never close its mesh
 
     def python_sources(self) -> dict[str, bytes]:
         """Return the Python files that are sent ahead."""
@@ -867,10 +903,10 @@ class Workspace:
         """Copy the newest small files among some names, and remember them with the newest large ones."""
         if self.is_live:
             small: dict[str, int] = {}
-            large: dict[str, int] = {}
+            large: dict[str, int] = {}  # and empty ones, such as a log that is open
             for name in names:
-                if (one := entries[name]).size and one.state in (ON_DEMAND, ON_OPEN):
-                    (small if one.size <= _SMALL_BYTES else large)[name] = one.mtime_ns
+                if (one := entries[name]).is_file and one.state in (ON_DEMAND, ON_OPEN):
+                    (small if 0 < one.size <= _SMALL_BYTES else large)[name] = one.mtime_ns
             copied, others = [sorted(some, key=some.__getitem__)[-_RECENT_COUNT:] for some in (small, large)]
             self._recent = [*copied, *others]
             for name in copied:
@@ -931,6 +967,14 @@ def _files_at(path: Path, name: str | None) -> tuple[dict[str, Path], str, dict[
     inner = {own.relative_to(path).as_posix(): place for place, own in added.files.items()}
     top = inner.pop(".", ".")
     return added.files, top, secrets_among(path, inner) if inner else {}
+
+
+def why_missed(names: list[str]) -> str:
+    """Return the error for some `Workspace.missed_changes`."""
+    return (
+        f"some calls missed a change of {listed(names)}, as they were submitted faster than the folder "
+        "can be checked; write the files first, or pass what changes as an argument"
+    )
 
 
 def is_in_tree(folder: Path) -> bool:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import ctypes
 import io
 import os
 import pickle
 import random
 import stat
-import threading
 import unicodedata
 from pathlib import Path
 
@@ -161,19 +161,61 @@ def test_a_name_that_the_disk_lists_decomposed_is_sent_as_the_work_spells_it(mon
     assert workspace.listing() == (["\xe9/\xfc.txt"], [])
 
 
-def test_without_inotify_a_change_that_a_burst_of_calls_misses_is_named(tmp_path, capsys):
-    for name in ("setting", "other"):
-        (tmp_path / name).write_text("1")
-    workspace = Workspace(tmp_path, live=True)
-    first = workspace.entries()
-    workspace._events.is_complete, workspace._scan_due_s = False, float("inf")
-    (tmp_path / "setting").write_text("22")
-    assert workspace.refresh() is first
-    for thread in threading.enumerate():
-        if thread.name == "swarm files":
-            thread.join()
-    warning = capsys.readouterr().err
-    assert ("setting" in warning, "other" in warning) == (True, False)
+@pytest.fixture
+def in_burst(monkeypatch):
+    """Give a workspace without inotify that has used up its time for looking at the folder."""
+    monkeypatch.setattr(project, "_RECENT_COUNT", 1)
+    write({"old": "1", "gone": "1", "log": "", "newest": "1"})
+    for name in ("old", "gone"):
+        os.utime(name, (1, 1))
+    with Path("log").open("a") as log:
+        workspace = Workspace(live=True)
+        workspace._events.is_complete = False
+        workspace.refresh()
+        workspace._scan_due_s = float("inf")
+        yield workspace, log
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "Path('old').write_text('22')",
+        "os.makedirs('new/inner'); Path('new/inner/a').write_text('22')",
+        "os.rename('gone', 'moved')",
+        "log.write('line'); log.flush()",
+        "os.system('echo 22 > old')",
+    ],
+)
+def test_without_inotify_a_burst_of_calls_sees_what_the_program_writes(in_burst, code):
+    workspace, log = in_burst
+    exec(code, globals() | {"log": log})
+    sizes = {name: entry.size for name, entry in workspace.refresh().items()}
+    assert sizes == {name: entry.size for name, entry in Workspace().entries().items()}
+    assert not workspace.missed_changes()
+
+
+@pytest.mark.parametrize("has_native_code", [True, False])
+def test_a_change_that_a_burst_of_calls_misses_counts_if_the_program_may_have_made_it(
+    in_burst, monkeypatch, has_native_code
+):
+    workspace, _ = in_burst
+    monkeypatch.setattr("swarm.workspace.tracing.libraries.has_hidden_code", lambda: has_native_code)
+    ctypes.CDLL(None).truncate(b"old", ctypes.c_long(2))
+    workspace.refresh()
+    assert workspace.missed_changes() == (["old"] if has_native_code else [])
+
+
+@pytest.mark.parametrize("is_detached", [True, False])
+@pytest.mark.parametrize("words", [["--exclude", "key.pem"], ["--exclude=credentials.json"], ["closed"]])
+def test_a_private_file_is_not_sent_merely_because_it_is_an_argument(words, is_detached):
+    write({"key.pem": KEY, "credentials.json": "{}", "closed": "1", "job.sh": "true", "public": "1"})
+    for name in ("closed", "job.sh"):
+        Path(name).chmod(0o700)
+    workspace = Workspace(detached=is_detached)
+    workspace.scan(["sh", "job.sh", *words])
+    ahead, on_demand = workspace.listing()
+    assert ahead == ["job.sh"]
+    assert words[-1].rpartition("=")[2] in on_demand
 
 
 @pytest.mark.parametrize(

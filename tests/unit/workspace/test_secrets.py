@@ -80,7 +80,8 @@ def test_the_command_line_and_imports_name_private_files_and_other_mentions_do_n
         {"job.py": "import credentials\nopen('b.pem')", "credentials.py": "A = 1", "a.pem": KEY, "b.pem": KEY}
     )
     (workspace := Workspace(detached=True)).scan(["job.py", "--key=a.pem"])
-    assert served(workspace) >= {*workspace.listing()[0]} == {"job.py", "credentials.py", "a.pem"}
+    assert {*workspace.listing()[0]} == {"job.py", "credentials.py"}
+    assert served(workspace) >= {"job.py", "credentials.py", "a.pem"}
     assert "b.pem" not in served(workspace)
     assert "--with b.pem" in "".join(workspace.report())
 
