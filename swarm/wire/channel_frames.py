@@ -74,7 +74,6 @@ class Header:
         "source_run",
         "tag",
         "target",
-        "target_node",
         "target_run",
     )
 
@@ -85,7 +84,6 @@ class Header:
         self.port: Final[int] = fields[1]
         self.tag: Final[int] = fields[2]
         self.target: Final[bytes] = fields[3]
-        self.target_node: Final[NodeId] = fields[4]
         self.source: Final[bytes] = fields[5]
         self.source_node: Final[NodeId] = fields[6]
         self.source_run: Final[int] = fields[7]

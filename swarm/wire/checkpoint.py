@@ -21,7 +21,7 @@ from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.spans import Spans, spans_untrusted
-from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 from swarm.wire.facts import Completion, Output, completion_untrusted
 
 NO_PART: Final = -1
@@ -138,8 +138,7 @@ def checkpoint_untrusted(blob: bytes) -> Checkpoint:
     scope, meta, counts = scope_untrusted(body.take_body()), body.take_map(), body.take_body()
     forgotten = (counts.take_int(), counts.take_int(), counts.take_int())
     settled: list[Settled] = []
-    for item in body.take_list():
-        row = body_of(item)
+    for row in body.take_bodies():
         name, is_data, is_kept, part = row.take_text(), row.take_bool(), row.take_bool(), row.take_index() - 1
         completion = completion_untrusted(row.take_list())
         if completion.task not in scope.settled or completion.task in scope.open or completion.outputs == []:

@@ -16,7 +16,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, NodeId
 from swarm.core.records import Record
 from swarm.core.work import WORK
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of, list_of
 from swarm.wire.messages import ERROR_TASK
 
 MISSING_EDGE: Final = "MissingEdge"
@@ -381,9 +381,7 @@ def completion_untrusted(fields: list[object]) -> Completion:
     if isinstance(outputs_field, list):
         outputs = [_output_untrusted(item) for item in outputs_field]
         return _timed(Completion(task, attempt, node, inputs_digest, duration_s, outputs, None), body)
-    if not isinstance(failure_field, list):
-        raise DecodeError("a completion's outputs or failure is an array")
-    failure = failure_untrusted(failure_field)
+    failure = failure_untrusted(list_of(failure_field))
     return _timed(Completion(task, attempt, node, inputs_digest, duration_s, None, failure), body)
 
 
@@ -443,9 +441,7 @@ def take_output(body: Body) -> Output:
 
 
 def _output_untrusted(item: object) -> Output:
-    if not isinstance(item, list):
-        raise DecodeError("an output is an array")
-    body = Body(item)
+    body = body_of(item)
     output = take_output(body)
     if not body.has_more():
         return output

@@ -351,9 +351,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
 
 
 def _input_untrusted(item: object) -> InputRef:
-    if not isinstance(item, list):
-        raise DecodeError("an input is an array")
-    body = Body(item)
+    body = body_of(item)
     task, output = body.take_index(), body.take_index()
     digest = body.take_any()
     size, encoding = body.take_int(), body.take_int()
@@ -393,12 +391,7 @@ def attempts_untrusted(rows: list[object]) -> list[AttemptKey]:
     Raises:
         DecodeError: a row is malformed.
     """
-    keys: list[AttemptKey] = []
-    for row in rows:
-        if not isinstance(row, list):
-            raise DecodeError("an attempt is an array")
-        keys.append(Body(row).take_key())
-    return keys
+    return [body_of(row).take_key() for row in rows]
 
 
 def brought_rows(order: Assignment) -> list[object]:

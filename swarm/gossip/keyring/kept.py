@@ -10,7 +10,7 @@ from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
 from swarm.gossip.keyring.config import KEY_COUNT_MAX
 from swarm.gossip.keyring.devices import Device, pack_devices, take_addresses, take_devices
 from swarm.gossip.keyring.keys import FINGERPRINT_SIZE, MeshKey, take_ids, take_key
-from swarm.wire.codec import Body, body_of, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 FORMAT: Final = 1
 
@@ -51,10 +51,7 @@ def unpack_ring_untrusted(blob: bytes, fingerprint_of: Callable[[bytes], bytes])
     Raises:
         DecodeError: the bytes are damaged.
     """
-    value = unpack_untrusted(blob)
-    if not isinstance(value, list):
-        raise DecodeError("not an array")
-    body = Body(value)
+    body = unpack_body_untrusted(blob)
     if body.take_int() != FORMAT:
         raise DecodeError("another format")
     keys = [take_key(item, fingerprint_of) for item in body.take_list()]
@@ -67,8 +64,7 @@ def unpack_ring_untrusted(blob: bytes, fingerprint_of: Callable[[bytes], bytes])
         if age_s >= 0:
             ages_s[key.fingerprint] = age_s
     known: dict[NodeId, list[Address]] = {node_id: [] for node_id in take_ids(body.take_list())}
-    for item in body.take_list() if body.has_more() else []:  # the first releases kept no addresses
-        member = body_of(item)
+    for member in body.take_bodies() if body.has_more() else []:  # the first releases kept no addresses
         node_id = member.take_id(NODE_ID_SIZE)
         known[node_id] = take_addresses(member)
     devices = take_devices(body.take_list()) if body.has_more() else None

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.gossip.keyring.config import KNOWN_COUNT_MAX
-from swarm.wire.codec import Body
+from swarm.wire.codec import body_of
 
 SECRET_SIZE: Final = 32
 FINGERPRINT_SIZE: Final = 8
@@ -87,9 +87,7 @@ def take_key(item: object, fingerprint_of: Callable[[bytes], bytes]) -> MeshKey:
     Raises:
         DecodeError: they are no key.
     """
-    if not isinstance(item, list):
-        raise DecodeError("a key is an array")
-    body = Body(item)
+    body = body_of(item)
     number = body.take_int()
     secret = body.take_id(SECRET_SIZE)
     key = MeshKey(number, secret, fingerprint_of(secret))

@@ -14,7 +14,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, Address, NodeId, is_address
 from swarm.core.records import Record
 from swarm.gossip.config import GossipConfig
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
 
 ALIVE: Final = 0
 SUSPECT: Final = 1
@@ -94,10 +94,7 @@ def unpack_rumour_untrusted(packed: bytes, config: GossipConfig) -> Rumour:
     """
     if len(packed) > config.rumour_size_max_bytes:
         raise DecodeError(f"a rumour of {len(packed)} bytes")
-    fields = unpack_untrusted(packed)
-    if not isinstance(fields, list):
-        raise DecodeError("a rumour is an array")
-    body = Body(fields)
+    body = unpack_body_untrusted(packed)
     state = body.take_int()
     node_id = body.take_id(NODE_ID_SIZE)
     incarnation = body.take_int()
@@ -170,9 +167,7 @@ def _take_addresses(body: Body, config: GossipConfig) -> list[Address]:
         raise DecodeError(f"a member with {len(places)} addresses")
     addresses: list[Address] = []
     for place in places:
-        if not isinstance(place, list):
-            raise DecodeError("an address is a pair of host and port")
-        pair = Body(place)
+        pair = body_of(place)
         host = pair.take_text()
         port = pair.take_int()
         if not is_address(host, port):

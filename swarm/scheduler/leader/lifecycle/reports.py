@@ -21,8 +21,7 @@ from swarm.wire.orders import WarmExecutors
 def completions_untrusted(body: Body) -> list[tuple[JobId, Completion]]:
     """Return the completions that a node reports; raises DecodeError, and then none counts."""
     completions: list[tuple[JobId, Completion]] = []
-    for row in body.take_list():
-        entry = body_of(row)
+    for entry in body.take_bodies():
         completions.append((entry.take_id(JOB_ID_SIZE), completion_untrusted(entry.take_list())))
     return completions
 
@@ -184,8 +183,7 @@ def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: 
     Raises:
         DecodeError: the body is malformed; rows before the bad one have been taken.
     """
-    for row in body.take_list():
-        entry = body_of(row)
+    for entry in body.take_bodies():
         job_id = entry.take_id(JOB_ID_SIZE)
         fields: list[object] = [entry.take_int(), entry.take_int(), entry.take_int(), entry.take_int()]
         data = entry.take_bytes()
@@ -199,8 +197,7 @@ def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: 
 def take_cpu_shares(dispatcher: Dispatcher, sender: NodeId, body: Body, now: float) -> None:
     """Take how much of a core the commands of a node get, and which executors it has; raises DecodeError."""
     worker = dispatcher.workers.get(sender)
-    for row in body.take_list():
-        entry = body_of(row)
+    for entry in body.take_bodies():
         key = entry.take_key()
         if worker is not None:
             dispatcher.maps.note_cpu_share(worker, key, entry.take_number(), entry.take_number(), now)

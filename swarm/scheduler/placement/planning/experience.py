@@ -19,7 +19,7 @@ from swarm.scheduler.placement.losses import Losses, Presence
 from swarm.scheduler.placement.planning.links import VOTES_MAX, Links
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
-from swarm.wire.codec import Body, body_of
+from swarm.wire.codec import Body
 from swarm.wire.messages import ESTIMATES
 
 HEIRS: Final = 4
@@ -118,12 +118,10 @@ class Experience:
         Raises:
             DecodeError: a row is malformed; those before it have been taken.
         """
-        for row in body.take_list():
-            entry = body_of(row)
+        for entry in body.take_bodies():
             name, count = entry.take_text(), entry.take_index()
             self.estimates.adopt(name, count, _figure(entry, 0.0), _figure(entry, -1.0))
-        for row in body.take_list():
-            entry = body_of(row)
+        for entry in body.take_bodies():
             node = entry.take_id(NODE_ID_SIZE)
             self.estimates.set_pace(node, _figure(entry, -FIGURE_MAX))
             for is_up in [True, False]:
@@ -132,8 +130,7 @@ class Experience:
                     self.links.set_rate(node, is_up, rate_bytes_s)
         if body.has_more():
             self.links.sharing = min(body.take_index(), VOTES_MAX)
-        for row in body.take_list() if body.has_more() else []:
-            entry = body_of(row)
+        for entry in body.take_bodies() if body.has_more() else []:
             node, losses, up_s = entry.take_id(NODE_ID_SIZE), _figure(entry, 0.0), _figure(entry, 0.0)
             self.losses.put(node, Presence(losses, up_s, entry.take_bool(), entry.take_int(), now))
 
