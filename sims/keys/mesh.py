@@ -244,7 +244,6 @@ class KeyringMesh:
         tried = [effect.via] if effect.via else host.opens()
         common = [via for via in tried if via in peer.held() and via in host.held()]
         if is_broken or not common or not peer.ring.is_welcome(host.node_id, common[0]):
-            host.ring.on_exchange_failed(effect.peer)
             return
         via = common[0]
         if told := host.tell(peer, via):

@@ -127,7 +127,6 @@ class MeshWorld:
         self._under_way: dict[ObjectName, trio.Event] = {}
         self._optional: dict[ObjectName, trio.CancelScope] = {}
         self._has_optional = trio.Event()
-        self._counts = {"objects_fetched": 0, "objects_missing": 0, "objects_given_up": 0}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Give a home to the copying of objects, until cancelled."""
@@ -138,7 +137,7 @@ class MeshWorld:
 
     def statistics(self) -> dict[str, int]:
         """Return counters."""
-        return {**self._counts, **self._room.counts}
+        return dict(self._room.counts)
 
     def send_packet(self, destination: Address, payload: bytes) -> None:
         """Seal and send one datagram."""
@@ -274,7 +273,6 @@ class MeshWorld:
         async with self._turn(effect.name):
             while not await self._fetch_while_wanted(effect):
                 if not self._is_awaited(effect.name):  # else somebody came while the transfer was ended
-                    self._counts["objects_given_up"] += 1
                     if isinstance(effect, FetchObject):
                         delete_draft(self._store, object_path(effect.name), effect.digest)
                     self._driver.on_object_missing(effect.name, [self._node_id])
@@ -341,7 +339,6 @@ class MeshWorld:
             except TransportError as error:
                 self._missing(effect, [node for node, _ in effect.sources], error)
             else:
-                self._counts["objects_fetched"] += 1
                 self._driver.on_object_fetched(effect.name, effect.kept_encoding != NOT_KEPT)
                 self._results.look_soon()
 
@@ -355,7 +352,6 @@ class MeshWorld:
             except OSError as error:
                 self._refuse(effect, f"the store cannot be written: {error.strerror}")
                 return
-        self._counts["objects_missing" if missing else "objects_fetched"] += 1
         if missing:
             self._log.event("object_missing", {"object": object_path(missing[0]), "error": "no slice came"})
             self._driver.on_slices_missing(effect.name, missing)
@@ -376,6 +372,5 @@ class MeshWorld:
         self._driver.on_object_missing(effect.name, [self._node_id])
 
     def _missing(self, effect: FetchObject, failed: list[NodeId], error: Exception) -> None:
-        self._counts["objects_missing"] += 1
         self._log.event("object_missing", {"object": object_path(effect.name), "error": str(error)})
         self._driver.on_object_missing(effect.name, failed)

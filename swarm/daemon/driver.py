@@ -127,7 +127,7 @@ class Driver:
         self.on_control: Callable[[bytes], None] = lambda _payload: None
         self.on_member_changed: Callable[[], None] = lambda: None
         self._journal_error = ""
-        self._counts = {"inputs": 0, "turns": 0, "effects": 0, "commit_failures": 0, "waiting_most": 0}
+        self._counts = {"inputs": 0, "turns": 0, "commit_failures": 0, "waiting_most": 0}
 
     # Running
 
@@ -194,9 +194,6 @@ class Driver:
             **self._counts,
             "clock_gaps": self._watch.gap_count,
             "waiting": len(self._barrier.waiting),
-            "commits": self._journal.commit_count,
-            "commits_durable": self._journal.durable_count,
-            "rows_written": self._journal.row_count,
             "journal_error": self._journal_error,
         }
 
@@ -391,7 +388,6 @@ class Driver:
     def _pump(self) -> None:
         """Take the node's effects and perform them, or queue them behind a commit."""
         effects = self._node.take_effects()
-        self._counts["effects"] += len(effects)
         if not self._barrier.is_closed:
             self._perform_until_durable(effects)
             return

@@ -281,12 +281,8 @@ class ElectionBase(ABC):
     def _decide(self, request: packets.Vote, released: Ballot, now: float) -> bool:
         """Return whether this node votes, or would vote, as `request` asks; see `Voter.is_free`."""
         if request.is_pre_vote:
-            is_granted = self._is_pre_vote_granted(request.ballot, released, now)
-            self._counters["pre_votes_granted" if is_granted else "pre_votes_denied"] += 1
-        else:
-            is_granted = self._grant_vote(request.ballot, released, now)
-            self._counters["votes_granted" if is_granted else "votes_denied"] += 1
-        return is_granted
+            return self._is_pre_vote_granted(request.ballot, released, now)
+        return self._grant_vote(request.ballot, released, now)
 
     def _is_pre_vote_granted(self, ballot: Ballot, released: Ballot, now: float) -> bool:
         """Say whether a vote for `ballot` would be welcome; of two who stand, the higher ballot shall win."""
@@ -435,7 +431,6 @@ class ElectionBase(ABC):
             return
         assert vote_round.ballot == self._fence.ballot == self._fence.promise, "who wins is not overtaken"
         self._seat.enter(Role.LEADER)
-        self._counters["elections_won"] += 1
         self._timers.set(TIMER_BEAT, b"", now + self._config.beat_interval_s)
         self._open_book(vote_round, now)
 
@@ -475,7 +470,6 @@ class ElectionBase(ABC):
     def _end_leadership(self, reason: str) -> None:
         assert self._seat.role is Role.LEADER, "only a leader stops leading"
         self._timers.cancel(TIMER_LEASE, b"")
-        self._counters["leaderships_ended"] += 1
         self._effects.append(leadership_ended(self._fence.ballot, reason))
 
     # Inner working

@@ -69,7 +69,6 @@ class AntiEntropy:
             self._count_match(digest, now)
             return
         self._match_count = 0
-        self._context.count("digest_mismatches")
         self._mismatch_count += 1
         if self._mismatch_count < _MISMATCHES_WANTED or now < self._allowed_at:
             return
@@ -82,9 +81,7 @@ class AntiEntropy:
     def exchange_with(self, peer: NodeId, now: float) -> bool:
         """Send our table to a peer, which answers with its own; return whether the rate allowed it."""
         if now < self._open_until or not self._starts.take(now):
-            self._context.count("push_pulls_postponed")
             return False
-        self._context.count("push_pulls_started")
         self._open_request = self._context.next_sequence()
         self._open_peer = peer
         pace = self._membership.awareness.congestion.pace

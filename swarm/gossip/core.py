@@ -257,7 +257,6 @@ class Gossip:
         """Take a stream message (PUSH_PULL); garbage is counted and dropped."""
         self._advance(now)
         if not self._is_running():
-            self._context.count("messages_ignored")
             return
         try:
             if kind != messages.PUSH_PULL or len(sender) != NODE_ID_SIZE:

@@ -50,7 +50,6 @@ class Paths:
         if len(self._challenges) > CHALLENGE_COUNT_MAX:
             oldest = next(iter(self._challenges))
             self._asked.pop(self._challenges.pop(oldest)[0], ("", 0.0))
-        self._context.count("paths_challenged")
         self._context.send(source, PING, [sequence, entry.node_id, self._membership.table.digest(), []])
 
     def on_ack(self, sender: NodeId, sequence: int, source: Address) -> bool:

@@ -390,7 +390,6 @@ class FailureDetector:
         probe = Probe(sequence, target, entry.incarnation, is_confirming, now)
         self.probes[sequence] = probe
         self._by_target[target] = sequence
-        self._context.count("probes_started")
         subject = sequence_subject(sequence)
         self._ping(probe)
         known = self._context.go_betweens.get(target, b"")

@@ -13,7 +13,6 @@ def sizes(context: Context, membership: Membership, detector: FailureDetector) -
     result["packets_sent"], result["packets_received"] = context.packets_sent, context.packets_received
     result["members"] = len(membership.table)
     result["alive"] = membership.alive_count()
-    result["suspects"] = len(membership.suspicions)
     result["rumours"] = len(membership.queue)
     result["probes"] = len(detector.probes)
     result["relays"] = len(detector.relays)

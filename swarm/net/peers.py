@@ -58,9 +58,6 @@ REDIAL_GAP_S: Final = 0.1
 """Between a dial that failed and the next one to the same peer."""
 
 _COUNTERS: Final = (
-    "messages_in",
-    "messages_out",
-    "batches_in",
     "batches_out",
     "bytes_in",
     "bytes_out",
@@ -72,7 +69,6 @@ _COUNTERS: Final = (
     "queue_full",
     "garbage",
     "closed_unused",
-    "closed_old_key",
 )
 
 
@@ -200,8 +196,7 @@ class PeerLinks:
     def statistics(self) -> dict[str, int]:
         """Return counts since the start, and how many links are open."""
         links = sum(len(state.links) for state in self._peers.values())
-        queued = sum(state.queue_bytes for state in self._peers.values())
-        return {**self._counts, "links": links, "queued_bytes": queued}
+        return {**self._counts, "links": links}
 
     def _running(self) -> trio.Nursery:
         assert self._nursery is not None, "PeerLinks is used before or after run"
@@ -269,9 +264,7 @@ class PeerLinks:
             while True:
                 for message in await websocket.receive_messages():
                     payloads = split_batch_untrusted(message)
-                    counts["batches_in"] += 1
                     counts["bytes_in"] += len(message)
-                    counts["messages_in"] += len(payloads)
                     for payload in payloads:
                         self._on_message(peer, payload)
                 state.used_at = trio.current_time()
@@ -301,7 +294,6 @@ class PeerLinks:
                 state.is_sending = False
             state.used_at = trio.current_time()
             counts["batches_out"] += 1
-            counts["messages_out"] += len(batch)
             counts["bytes_out"] += sum(map(len, batch))
 
     def _link_ended(self, peer: NodeId, state: _Peer, link: _Link, end: Exception) -> int:
@@ -369,7 +361,6 @@ class PeerLinks:
         """
         for state in list(self._peers.values()):
             old = [link for link in state.links if link.websocket.key_fingerprint == fingerprint]
-            self._counts["closed_old_key"] += len(old)
             state.links = [link for link in state.links if link not in old]
             for link in old:
                 self._running().start_soon(_say_goodbye, link)

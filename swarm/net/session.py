@@ -28,8 +28,6 @@ SEND_COUNT_MAX: Final = 4096
 _COUNTERS: Final = (
     "opened",
     "refused",
-    "frames_in",
-    "frames_out",
     "bytes_in",
     "bytes_out",
     "dropped",
@@ -119,8 +117,7 @@ class Sessions:
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start, and how many sessions are open."""
-        queued = sum(state.queue_bytes for state in self._sessions.values())
-        return {**self._counts, "sessions": len(self._sessions), "queued_bytes": queued}
+        return {**self._counts, "sessions": len(self._sessions)}
 
     async def _receive(self, websocket: WebSocket, session: int) -> int:
         """Hand on frames until the WebSocket ends; return the code to close it with."""
@@ -128,7 +125,6 @@ class Sessions:
         try:
             while True:
                 for payload in await websocket.receive_messages():
-                    counts["frames_in"] += 1
                     counts["bytes_in"] += len(payload)
                     self._on_frame(session, payload)
         except LinkLost:
@@ -151,5 +147,4 @@ class Sessions:
                 await websocket.send_messages(batch)
             except LinkLost:
                 return  # the receiver finds out why
-            counts["frames_out"] += len(batch)
             counts["bytes_out"] += size

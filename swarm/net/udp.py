@@ -178,7 +178,7 @@ class UdpEndpoint:
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start: datagrams, bytes, and everything that went wrong."""
-        return {**self._counts, "interfaces": len(self._usable)}
+        return dict(self._counts)
 
     def barred_hosts(self) -> list[str]:
         """Return the hosts and groups to which the system has refused the latest datagram."""
@@ -296,7 +296,6 @@ class UdpEndpoint:
                 _, extra, _, sockaddr = sock.recvmsg(0, 512, socket.MSG_ERRQUEUE)
             except OSError:
                 break
-            self._counts["icmp_errors"] += 1
             if sockaddr and any(_is_refusal(data) for _, _, data in extra):
                 self._counts["refused"] += 1
                 self._on_refused(source_address(sockaddr))
@@ -377,7 +376,6 @@ _COUNTERS: Final = (
     "send_failed",
     "send_unreachable",
     "receive_failed",
-    "icmp_errors",
     "refused",
     "refreshes",
     "join_failed",

@@ -81,7 +81,7 @@ class Relays:
         self.detours: Final[dict[NodeId, Detour]] = {}
         self._used: Final[dict[tuple[NodeId, NodeId], float]] = {}
         self._forwards: Final[dict[tuple[NodeId, NodeId], bool]] = {}
-        self.counts: Final[dict[str, int]] = {"relayed": 0, "passed_on": 0, "relays_lost": 0}
+        self.counts: Final[dict[str, int]] = {"relayed": 0, "passed_on": 0}
 
     # Sending
 
@@ -178,7 +178,6 @@ class Relays:
         """Note that a message of one peer goes to another through this node; return whether it may."""
         detour = self.detours.get(target)
         if target in (self._me, origin) or (detour is not None and now < detour.direct_at):
-            self.counts["relays_lost"] += 1
             return False
         key = (target, origin)
         if self._forwards.pop(key, False) is False and len(self._forwards) >= FORWARDS_MAX:
@@ -192,7 +191,6 @@ class Relays:
         origins = sorted([origin for to, origin in self._forwards if to == target])
         for origin in origins:
             del self._forwards[(target, origin)]
-        self.counts["relays_lost"] += len(origins)
         return origins
 
     def on_relayed(self, origin: NodeId, relay: NodeId, now: float) -> None:

@@ -102,11 +102,11 @@ class ServiceFinder:
         self._own: Final = own
         self._objects: Final = objects
         self._kept: dict[tuple[NodeId, str], tuple[object, list[object]]] = {}
-        self._counts = {"searches": 0, "asked": 0, "kept": 0, "unanswered": 0}
+        self._counts = {"asked": 0, "kept": 0}
 
     def statistics(self) -> dict[str, int]:
         """Return counters."""
-        return {**self._counts, "answers_kept": len(self._kept)}
+        return dict(self._counts)
 
     def nodes(self, params: Params, max_nodes: int, exclude: Sequence[str]) -> list[dict[str, object]]:
         """Return the nodes that are there and say all of `params` about themselves."""
@@ -119,7 +119,6 @@ class ServiceFinder:
 
     async def find(self, wish: Wish) -> list[dict[str, object]]:
         """Return the nodes that publish a service, each once; none is waited for longer than was wished."""
-        self._counts["searches"] += 1
         found: dict[NodeId, dict[str, object]] = {}
         to_ask: list[Member] = []
         wants_more = bool(wish.params or wish.group or wish.has_details)
@@ -190,7 +189,6 @@ class ServiceFinder:
         async with trio.open_nursery() as nursery:
             for member in members:
                 nursery.start_soon(ask, member)
-        self._counts["unanswered"] += len(silent)
         return list(silent.values())
 
     async def _answer_of(self, member: Member, name: str) -> list[object] | None:

@@ -124,7 +124,7 @@ class ServiceKeeper:
         self._log: Final = log
         self._lock: Final = trio.Lock()
         self._holders: Final[dict[str, int]] = {}
-        self._counts = {"looks": 0, "changes": 0, "asked": 0, "users_asked": 0}
+        self._counts = {"looks": 0, "changes": 0, "asked": 0}
 
     def statistics(self) -> dict[str, int]:
         """Return counters, and how many services are published."""
@@ -197,7 +197,6 @@ class ServiceKeeper:
         self._counts["asked"] += 1
         now = trio.current_time()
         if self.registry.is_asked_first(name, now):
-            self._counts["users_asked"] += 1
             await self.change(lambda: self.registry.load_user(name, now))
         return self.registry.find(name)
 

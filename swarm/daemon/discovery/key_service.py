@@ -245,7 +245,7 @@ class KeyService:
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start."""
-        return {**self.ring.statistics(), "meeting": len(self._meeting)}
+        return self.ring.statistics()
 
     def _devices(self) -> list[Member]:
         return with_absent(self._members(), self.ring.devices)
@@ -315,7 +315,6 @@ class KeyService:
             with trio.fail_after(EXCHANGE_TIMEOUT_S):
                 await self._exchange(effect)
         except (DialError, LinkLost, RemoteProtocolError, trio.TooSlowError) as error:
-            self.ring.on_exchange_failed(effect.peer)
             self._log.event("keys_not_exchanged", {"peer": short(effect.peer), "error": str(error)})
             self._ask_to_dial(effect)
         finally:
@@ -332,8 +331,8 @@ class KeyService:
             answer = (await websocket.receive_messages())[0]
         finally:
             await websocket.aclose()
-        if not answer or not self.ring.receive_untrusted(peer, via, answer, self._clock.now()):
-            self.ring.on_exchange_failed(peer)
+        if answer:
+            self.ring.receive_untrusted(peer, via, answer, self._clock.now())
         self.tell_removed()
 
     def _ask_to_dial(self, effect: ExchangeKeys) -> None:

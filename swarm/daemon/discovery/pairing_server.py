@@ -82,7 +82,6 @@ class Admission:
             "answers": 0,
             "attempts": 0,
             "wrong_codes": 0,
-            "admitted": 0,
         }
 
     def on_datagram(self, datagram: bytes, source: Address) -> None:
@@ -207,7 +206,6 @@ class Admission:
         except (RemoteProtocolError, trio.BrokenResourceError, trio.TooSlowError) as error:
             reason = str(error) or "it fell silent"
             raise RemoteProtocolError(f"{named} was not admitted: {reason}") from None
-        self._counts["admitted"] += 1
         self._log.event("device_admitted", {**found, "host": where[0]})
         return {**found, "host": where[0], "port": where[1]}
 

@@ -106,7 +106,7 @@ class Seeker:
         self.dead_ways: list[str] = []
         self.idle_options: list[dict[str, str]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(
-            ("names_resolved", "names_unknown", "routers_greeted", "scans", "scanned"), 0
+            ("names_resolved", "names_unknown", "scans", "scanned"), 0
         )
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -170,7 +170,6 @@ class Seeker:
             await trio.sleep(ROUTER_INTERVAL_S)
             if self.is_lonely():
                 routers = likely_routers(self._ground.interfaces())
-                self._counts["routers_greeted"] += len(routers)
                 self._ground.greet([(host, PORT) for host in routers])
 
     async def _scan(self) -> None:

@@ -214,15 +214,10 @@ class CapacityKeeper:
         self._interval_s: Final = interval_s
         self._is_refused = False
         self._counts = {"reads": 0, "changes": 0}
-        self._spent_s = 0.0
 
     def statistics(self) -> dict[str, object]:
-        """Return counters, and the processor time that reading has taken."""
-        return {
-            **self._counts,
-            "spent_s": round(self._spent_s, 4),
-            "command_failures": self._commands.failure_count,
-        }
+        """Return counts since the start."""
+        return dict(self._counts)
 
     def readings(self) -> Readings:
         """Return what the sensors said last."""
@@ -249,7 +244,6 @@ class CapacityKeeper:
         """Read, tell, and return how long to pause for what the reading took."""
         readings, took_s = await trio.to_thread.run_sync(self._read)
         self._counts["reads"] += 1
-        self._spent_s += took_s
         own = self._view()
         self._known = known = readings.or_else(self._commands.readings)
         self._listener.heed(known)

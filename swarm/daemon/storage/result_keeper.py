@@ -105,7 +105,7 @@ class ResultKeeper:
         self._urgent: dict[JobId, dict[ObjectName, bytes]] = {}
         self._nursery: trio.Nursery | None = None
         self._changed = trio.Event()
-        self._counts = {"results_kept": 0, "results_not_kept": 0}
+        self._counts = {"results_kept": 0}
 
     def statistics(self) -> dict[str, int]:
         """Return counters."""
@@ -229,7 +229,6 @@ class ResultKeeper:
                 if self._find(name) == before:  # else nobody needs it any more
                     self._answers.on_object_missing(name, [])
             elif isinstance(end, Exception):
-                self._counts["results_not_kept"] += 1
                 self._log.event("result_not_kept", {"object": path.name, "error": str(end)})
             elif self._find(name) != before:
                 self.look_soon()

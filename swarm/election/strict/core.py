@@ -318,8 +318,6 @@ class StrictElection(ElectionBase):
             return
         following = office.next_configuration(now, self._is_resigning) if office.is_confirmed else None
         if following is not None:
-            is_more = len(following.voters) > len(office.configuration.voters)
-            self._counters["voters_added" if is_more else "voters_removed"] += 1
             self._install(following)
             office.change_to(following, now)
             self._effects.extend(strict_packets.announcements(office, self._node_id, self._places, now))
@@ -342,7 +340,6 @@ class StrictElection(ElectionBase):
 
     def _install(self, configuration: Configuration) -> None:
         self._ledger.install(configuration, self._effects)
-        self._counters["configurations_installed"] += 1
         self._seat_voters()
 
     def _seat_voters(self) -> None:

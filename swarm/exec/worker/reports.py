@@ -170,8 +170,6 @@ def statistics_of(
         "spawns": dispatcher.spawn_count,
         "kills": dispatcher.kill_count,
         "fetches": table.fetch_count,
-        "fetches_failed": table.fetch_failed_count,
-        "stray_fetches": table.stray_fetch_count,
         "objects_spilled": table.spilled_count,
         "objects_replaced": table.replaced_count,
     }

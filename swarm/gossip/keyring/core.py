@@ -63,20 +63,7 @@ from swarm.wire.codec import pack, unpack_body_untrusted
 
 BEACON_ADDRESS_COUNT: Final = 8
 
-_COUNTERS: Final = (
-    "rotations",
-    "repeated",
-    "adopted",
-    "switched",
-    "settled",
-    "dropped",
-    "exchanges",
-    "exchange_failed",
-    "hints",
-    "hints_ignored",
-    "refused",
-    "garbage",
-)
+_COUNTERS: Final = ("repeated", "hints", "hints_ignored", "refused", "garbage")
 
 
 @final
@@ -158,7 +145,6 @@ class Keyring:
             raise LocalProtocolError("a node cannot exclude itself; rotate on another one")
         for node_id in excluded:
             self.devices.merge(node_id, Device(removed=self._ring.newest().number + 1))
-        self._counts["rotations"] += 1
         self._adopt(self._new_key(), now)
         self._commit(now)
         self._advance(now)
@@ -238,7 +224,6 @@ class Keyring:
         except DecodeError:
             self._counts["garbage"] += 1
             return False
-        self._counts["exchanges"] += 1
         before = self._ring.keys[:]
         if via == self._ring.newest().fingerprint:
             self._meet_holder(peer, keys)
@@ -250,10 +235,6 @@ class Keyring:
         self._answered.pop(peer, None)
         self._advance(now)
         return True
-
-    def on_exchange_failed(self, peer: NodeId) -> None:
-        """Take that a member could not be reached or did not want to talk."""
-        self._counts["exchange_failed"] += 1
 
     def handle_deadline(self, now: float) -> None:
         """Do what is due."""
@@ -288,12 +269,7 @@ class Keyring:
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start."""
-        counts = dict(self._counts)
-        counts["keys"] = len(self._ring.keys)
-        counts["returning"] = len(self._ring.ages_s)
-        counts["known"] = len(self.devices.listed())
-        counts["is_rotating"] = int(not self.is_settled)
-        return counts
+        return {**self._counts, "returning": len(self._ring.ages_s), "known": len(self.devices.listed())}
 
     def newest(self) -> MeshKey:
         """Return the newest key."""
@@ -388,7 +364,6 @@ class Keyring:
             if heard.order() > self._ring.keys[0].order():
                 self._note_removals(heard, heard.excluded)
             if heard.order() > newest.order():
-                self._counts["adopted"] += 1
                 self._adopt(heard, now)
 
     def _new_key(self) -> MeshKey:
@@ -400,7 +375,7 @@ class Keyring:
         return key
 
     def _adopt(self, key: MeshKey, now: float, is_repeat: bool = False) -> None:
-        self._counts["dropped"] += self._ring.add(key, is_repeat)
+        self._ring.add(key, is_repeat)
         self.is_settled = False
         self._got_at = now
         self._tick_at = now
@@ -454,7 +429,6 @@ class Keyring:
                 return
             self._ring.primary = newest.fingerprint
             self._switched_at = now
-            self._counts["switched"] += 1
             self._mark_self()
             self._commit(now)
         since_s = now - self._switched_at
@@ -462,7 +436,6 @@ class Keyring:
             return
         if self._have_all(newest.switched, newest) or since_s >= self._config.overlap_max_s:
             self.is_settled = True
-            self._counts["settled"] += 1
             self._tick_at = now
             self._ring.retire()
             self._commit(now)
@@ -505,9 +478,7 @@ class Keyring:
         if not self._ring.ages_s:
             return
         self._keep_within(self._config.keep_s)
-        dropped = self._ring.grow_old(passed_s, self._config.return_s)
-        if dropped:
-            self._counts["dropped"] += dropped
+        if self._ring.grow_old(passed_s, self._config.return_s):
             self._commit(self._ticked_at)
 
     def _vouch(self, devices: Iterable[NodeId]) -> None:

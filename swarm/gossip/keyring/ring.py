@@ -55,20 +55,17 @@ class Ring:
         assert key is not None, "invariant 1: the primary is in the ring"
         return key
 
-    def add(self, key: MeshKey, is_repeat: bool) -> int:
-        """Add a newer key and return how many had to make room for it.
+    def add(self, key: MeshKey, is_repeat: bool) -> None:
+        """Add a newer key, and make room for it.
 
         The oldest key goes first, unless the new one only repeats or rivals another rotation: absent
         members may miss two rotations, and this is no further one.
         """
         assert key.order() > self.newest().order(), "only newer keys are added"
         self.keys.append(key)
-        dropped = 0
         while len(self.keys) > KEY_COUNT_MAX:
             spare = [other for other in self.keys[:-1] if other.fingerprint != self.primary]
             self.drop(spare[-1] if is_repeat or spare[-1].number == key.number else spare[0])
-            dropped += 1
-        return dropped
 
     def drop(self, key: MeshKey) -> None:
         """Forget a key that does not seal."""

@@ -59,7 +59,6 @@ _COUNTERS: Final = (
     "bytes_out",
     "bytes_far",
     "reused",
-    "source_failed",
     "bad_digest",
     "resumed",
     "linked",
@@ -257,7 +256,6 @@ class ObjectClient:
         failed: list[tuple[NodeId, str]] = []
         copy = self._copy_whole if size <= BLOCK_SIZE else self._copy_blocks
         is_here = await copy(path, digest, size, sources, failed)
-        self._counts["source_failed"] += len(failed)
         if not is_here:
             reasons = "; ".join([reason for _, reason in failed])
             raise FetchFailed(reasons or "no node is known to hold the object", list(dict(failed)))

@@ -75,7 +75,6 @@ _WHOLE_OBJECT: Final = re.compile(
 _COUNTERS: Final = (
     "requests",
     "gets",
-    "puts",
     "questions",
     "bytes_in",
     "bytes_out",
@@ -390,7 +389,6 @@ class ObjectServer:
         pid: int = 0,
     ) -> list[str]:
         """Bring objects from the body, or from process `pid`, onto the disk; return hex digests."""
-        self._counts["puts"] += 1
         if http.rates.down.is_closed:
             raise _Refused(503, f"this node takes no objects now: {self._why_closed()}", "closed")
         sizes = [item.size for item in objects]

@@ -135,7 +135,7 @@ class Gateway:
         self._group_ends_at = -math.inf
         self._progress_waits_until = -math.inf
         self.names: dict[NodeId, str] = {}
-        self.counts: dict[str, int] = {"malformed": 0, "late": 0, "sessions_refused": 0, "updates": 0}
+        self.counts: dict[str, int] = {"malformed": 0, "late": 0, "sessions_refused": 0}
 
     # Sessions
 
@@ -408,7 +408,6 @@ class Gateway:
     def _take_message(self, kind: int, fields: list[object], ballot: Ballot, now: float) -> None:
         body = Body(fields)
         if kind == JOB_UPDATE:
-            self.counts["updates"] += 1
             job = body.take_id(JOB_ID_SIZE)
             watchers = self._watchers(job)
             told = self._latest.put_in_order(job, fields, ballot) if watchers else []

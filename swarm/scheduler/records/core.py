@@ -160,8 +160,6 @@ class JobRecords:
             "conflicting_parts": 0,
             "jobs_refused": 0,
             "late": 0,
-            "given_up": 0,
-            "differing": 0,
         }
         self._fresh: dict[JobId, list[tuple[Completion, NodeId]]] = {}
         self._astray: dict[JobId, list[Completion]] = {}
@@ -627,15 +625,13 @@ class JobRecords:
 
     def _on_ended(self, sender: NodeId, body: Body) -> None:
         """Forget jobs that others keep, if the present leader says so: it counts on what it was told."""
-        for row in body.take_list():
-            job = Body([row]).take_id(JOB_ID_SIZE)
+        for job in body.take_ids(JOB_ID_SIZE):
             record = self._records.get(job)
             if record is not None and not record.is_kept and sender == self._leader != self._me:
                 self.budget.count(self._records.pop(job), -1)
                 if record.has_intents():
                     self._effects.append(Erase(TABLE_INTENTS, job))
-        for row in body.take_list() if body.has_more() else []:
-            entry = body_of(row)
+        for entry in body.take_bodies() if body.has_more() else []:
             self.note_saved(entry.take_id(JOB_ID_SIZE), entry.take_text())
 
     def _on_spare(self, sender: NodeId, kind: int, job: JobId, body: Body, now: float) -> None:
@@ -662,7 +658,6 @@ class JobRecords:
         record.is_kept = False
         record.kept = {}
         record.written = {}
-        self.counts["given_up"] += 1
         self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS)])
         self._erase_log(job, record)
         if self._leader == self._me:
@@ -724,8 +719,7 @@ class JobRecords:
             self.counts["late"] += 1
 
     def _on_offer(self, sender: NodeId, body: Body) -> None:
-        for row in body.take_list():
-            entry = body_of(row)
+        for entry in body.take_bodies():
             job = entry.take_id(JOB_ID_SIZE)
             numbers = entry.take_indexes()
             parts_total, is_cancelled = entry.take_index(), entry.take_bool()
@@ -1153,8 +1147,7 @@ class JobRecords:
             self._effects.append(Message(node, RECORD_COMPARE, [batch]))
 
     def _on_want(self, sender: NodeId, body: Body) -> None:
-        for row in body.take_list():
-            entry = body_of(row)
+        for entry in body.take_bodies():
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             for number in entry.take_list():
@@ -1181,7 +1174,6 @@ class JobRecords:
                 and job not in differing
                 and record.digest_of_history() != entry.take_bytes()
             ):
-                self.counts["differing"] += 1
                 differing[job] = True
                 if self._leader == self._me:
                     self._news.append(News(NEWS_SYNC, job))
