@@ -6,7 +6,6 @@ Until it is submitted it can be given up at no cost, so every failure here only 
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, final
 
@@ -32,7 +31,6 @@ PAUSE_MAX_S: Final = 1.0
 """A slow leader is left alone for so many times as long as its answer took, but not longer than this."""
 FETCH_S: Final = 600.0
 """A large result that has to be computed again may take any time; the next proposal will do without it."""
-CODE_FAILED: Final = 1
 
 
 @final
@@ -87,8 +85,6 @@ class Checkpoints:
         try:
             answer = await self._ask("checkpoint", {"session": job.job, "after": job.checkpoint_part})
         except Refused as refusal:
-            if refusal.code == CODE_FAILED and job.checkpoint_part >= 0:
-                await self._blame_leader(job)
             if refusal.code == CODE_NO_MESH:
                 return LOOK_S
             raise
@@ -113,12 +109,6 @@ class Checkpoints:
         if _is_open(job):
             self._session.submit(job.job, job.take_checkpoint(packed, checkpoint, uploads), is_uploaded=True)
             self._session.trim(job.job, checkpoint.scope)
-
-    async def _blame_leader(self, job: ClientJob) -> None:
-        """Say why a session stands still whose leader knows no checkpoints: it lacks the first parts."""
-        with contextlib.suppress(SwarmError, TypeError, KeyError):
-            leader = (await self._ask("status", {}))["leader"]
-            job.reason = f"the leader {leader} cannot continue this session: upgrade swarm on it, or stop it"
 
 
 def _is_open(job: ClientJob) -> bool:

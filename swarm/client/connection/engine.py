@@ -23,7 +23,7 @@ import trio
 
 from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
-from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
+from swarm.client.connection.checkpoints import LOOK_S, Checkpoints
 from swarm.client.connection.doorbell import Doorbell
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
@@ -81,6 +81,7 @@ COPY_WAIT_S: Final = 30.0
 """What they are given besides."""
 NOBODY_ASKED_S: Final = 2.0
 """A node that acknowledges a lone part sooner has waited for no other node."""
+CODE_FAILED: Final = 1
 NO_REPLICA: Final = "waiting: all nodes that hold a replica of this job are away; start one of them again"
 
 
