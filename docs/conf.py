@@ -33,7 +33,7 @@ autodoc_default_options = {"members": True, "inherited-members": "BaseException"
 PLUMBING = """
     allow_groups close_in_session dismiss for_each imap_starter items_until_done load_item
     result_in_session serve subscribe
-    add_waker add_work call_back fetch fetch_blocking fetch_output follow follow_job
+    add_waker add_work call_back fetch fetch_blocking fetch_output follow_job
     in_session is_running leave_behind node_name open remove_waker
     results_of run_trio set_exception set_result set_running_or_notify_cancel settle start_job
     submit_reusing submit_task supply unfetched wait_accepted wake want_output

@@ -984,14 +984,6 @@ class Mesh:
         """Wait until a second node has the uploads of an accepted job; return False if none takes them."""
         return self._loop.call(lambda: self.engine.wait_copied(job))
 
-    def follow(self, job: ClientJob) -> None:
-        """Wait until a job has ended; raises as :meth:`wait_accepted`."""
-        step_aside()
-        if not job.is_finished():
-            self._loop.call(lambda: self.engine.wait_finished(job))
-        if job.error is not None:
-            raise job.error
-
     def sent_modules(self, environment: bytes) -> SentModules | None:
         """Return the modules that tasks import from an environment."""
         environment = self.following.with_modules(environment)

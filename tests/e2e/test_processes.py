@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import json
 import os
 import signal
@@ -91,7 +92,8 @@ def test_a_megabyte_written_just_before_the_end_arrives_whole(terminal: Terminal
             got.clear()
             job.on_output.append(lambda _task, _attempt, _stream, piece: got.extend(piece))
             mesh.start_job(job, with_output=True)
-            mesh.follow(job)
+            mesh.run_trio(functools.partial(mesh.engine.wait_finished, job))
+            assert job.error is None
             assert (number, len(got), got == data) == (number, MEGABYTE, True)
             assert mesh.submit(swarm.program(["cat", str(file)], tags=there)).result(60) == data
 

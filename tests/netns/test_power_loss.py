@@ -65,7 +65,8 @@ with swarm.connect(sys.argv[1]) as mesh:
         mesh.start_job(job)
         mesh.wait_accepted(job)
         if name == "short":
-            mesh.follow(job)
+            mesh.run_trio(lambda: mesh.engine.wait_finished(job))
+            assert job.error is None
         print(json.dumps({{"job": job.job.hex(), "task": answer.task}}), flush=True)
     sys.stdin.read()
 """
