@@ -9,6 +9,7 @@ import click
 
 from swarm.cli.shared import C, complain
 from swarm.cli.text import printable, state_text
+from swarm.client.node_rows import is_present
 from swarm.core.errors import ConnectFailed
 from swarm.core.machines import CPU_TAG, machine_tags, usual_tag
 from swarm.core.node_names import long_name
@@ -69,7 +70,7 @@ def choose_nodes(
         ConnectFailed: one that is meant is not alive, or nobody is.
         UsageError: a word matches no node, or is the name of several.
     """
-    living = [row for row in rows if row.get("state") in ("alive", "suspect")]
+    living = [row for row in rows if is_present(row)]
     if not selected:
         if not living:
             raise ConnectFailed("no node of the mesh is alive; see `swarm nodes`")

@@ -17,7 +17,7 @@ from typing import Any, Final, TypeAlias, final
 import trio
 
 from swarm.client.mesh import Mesh
-from swarm.client.node_rows import IDLE, why_unavailable
+from swarm.client.node_rows import IDLE, is_present, why_unavailable
 from swarm.core.errors import ConnectFailed, ConnectionLost, SwarmError
 from swarm.core.ids import short
 from swarm.home.gaps import gap_text
@@ -36,7 +36,6 @@ STALE_S: Final = 4.0
 FIRST_WAIT_S: Final = STALE_S + 0.1
 """After a pause the last answers are old, so each is either replaced or known to be stale."""
 ANSWER_SIZE_MAX: Final = 1024 * 1024
-PRESENT: Final = ("alive", "suspect")
 
 _NUMBERS: Final = (
     *("uptime_s", "node_uptime_s", "time", "memory_total", "memory_used", "swap_total", "swap_used"),
@@ -175,10 +174,10 @@ class Monitor:
 
     def _view(self) -> MeshView:
         rows, jobs = self._answers.get("nodes", []), self._answers.get("jobs", [])
-        leader = next((str(row["name"]) for row in rows if row["leader"] and row["state"] in PRESENT), "")
+        leader = next((str(row["name"]) for row in rows if row["leader"] and is_present(row)), "")
         nodes = []
         for row in sorted(rows, key=lambda row: (str(row["name"]), row["id"])):
-            is_fresh = row["state"] in PRESENT and not self._is_stale(row["id"])
+            is_fresh = is_present(row) and not self._is_stale(row["id"])
             node = with_sample(row, self._samples.get(row["id"], {}) if is_fresh else {})
             nodes.append(
                 {

@@ -6,6 +6,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from swarm.client.node_rows import is_present
 from swarm.client.processes.errors import NoCapacity
 from swarm.exec.runtime.standalone import ask_to_hibernate, standalone, woken
 from swarm.exec.runtime.this_task import this_task
@@ -69,7 +70,7 @@ class Copies(NamedTuple):
     def missing(self, nodes: list[Any], processes: list[Any], owner: str) -> dict[str, Any]:
         """Return the rows of the nodes that run tasks and have no copy, by the name that theirs would get."""
         names = self._names(processes, owner)
-        able = [node for node in nodes if node["state"] in ("alive", "suspect") and node["slots"]]
+        able = [node for node in nodes if is_present(node) and node["slots"]]
         named = {f"{self.name}-{owner[:6]}@{node['id'][:8]}": node for node in able}
         return {name: node for name, node in named.items() if name not in names}
 

@@ -15,11 +15,11 @@ from swarm.cli.node.without_node import owners_login
 from swarm.cli.shared import ask, home_option, json_option, own_home, print_json
 from swarm.cli.tables import print_table
 from swarm.cli.text import absent_text
+from swarm.client.management.queries import ENDED
 
 WAIT_S: Final = 900.0
 _POLL_S: Final = 0.5
 _LEADER_WAIT_S: Final = 5.0
-_ENDED: Final = ("done", "failed", "cancelled")
 _TITLES: Final = ("job", "kind", "name", "submitter")
 
 
@@ -148,7 +148,7 @@ def _running(home: Path | None, default: list[dict[str, str]] | None) -> list[di
     except SwarmError:
         return default
     submitters = {row["job"]: row["submitter"] for row in jobs}
-    found = {row["job"]: ("job", row["name"]) for row in folded(jobs) if row["state"] not in _ENDED}
+    found = {row["job"]: ("job", row["name"]) for row in folded(jobs) if row["state"] not in ENDED}
     for row in processes:
         if row["state"] in (*LIVING, LOST):
             found[row["pid"]] = (row["namespace"] or row["kind"], row["name"] or row["class"])

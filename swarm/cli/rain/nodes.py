@@ -22,6 +22,7 @@ from typing import Any, Final
 
 from swarm.cli.rain.events_api import EventsServer
 from swarm.client.local_nodes import HOME_PREFIX, sweep_homes
+from swarm.client.node_rows import is_present
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.executor.external import COMMANDS_VARIABLE
 from swarm.compat.rain.executor.runner import EXECUTOR_TAG, run_task
@@ -59,9 +60,7 @@ def run_server(listen: Address, http_port: int, logdir: Path, ready_file: Path |
     def note_governors() -> None:
         with noting, contextlib.suppress(SwarmError):
             nodes = call_local(home, "nodes")
-            now = {
-                node["address"] for node in nodes if node["slots"] and node["state"] in ("alive", "suspect")
-            }
+            now = {node["address"] for node in nodes if node["slots"] and is_present(node)}
             for governor in sorted(now - known):
                 log.add("GovernorNew", governor=governor)
             for governor in sorted(known - now):

@@ -16,6 +16,11 @@ def say(text: str) -> None:
     relay(printable_lines(text))
 
 
+def say_line(line: str) -> None:
+    """Write a line that begins with the name of swarm."""
+    say(f"swarm: {line}\n")
+
+
 def relay(text: str) -> None:
     """Write to standard error, if there is one and somebody reads it; the session goes on in any case."""
     if sys.stderr is not None:
@@ -27,4 +32,4 @@ def say_once(text: str) -> None:
     """Write a line on standard error, unless this process has written it."""
     if text not in _told:
         _told.add(text)
-        say(f"swarm: {text}\n")
+        say_line(text)

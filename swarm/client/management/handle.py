@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say_line
 from swarm.client.errors import Refused
 from swarm.client.management.control import CANCEL, CONTINUE, SUSPEND, change_job, remove_jobs, retry_job
 from swarm.client.management.info import JobInfo, LogEntry, TaskInfo, TaskResult
@@ -158,7 +158,7 @@ class JobHandle:
         """
         from swarm.client.management.debugging.local_task import LocalTask  # it loads pdb
 
-        return LocalTask(self._session, self.id, task, update, lambda line: say(f"swarm: {line}\n"))
+        return LocalTask(self._session, self.id, task, update, say_line)
 
     def debug(
         self, task: str | None = None, *, update: bool = False, function: Callable[..., Any] | None = None

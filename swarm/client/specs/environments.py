@@ -32,11 +32,12 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from weakref import WeakSet
 
 from swarm.client.console.notebook import is_notebook
+from swarm.client.console.stderr import say_line
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text, checked_variables
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.client.specs.source_files import SourceFile
-from swarm.client.specs.workspaces import SessionFiles, for_many_tasks, say_line
+from swarm.client.specs.workspaces import SessionFiles, for_many_tasks
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.core.machines import TRANSFERS_TAG

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-from swarm.client.specs.sendable import INTEGER_MAX, checked_text, shown
+from swarm.client.specs.sendable import INTEGER_MAX, checked_count, checked_text, shown
 from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.machines import usual_tag
@@ -157,7 +157,9 @@ def make_options(
     held = () if resources == () else resources_of(resources, "resources", True)
     if not isinstance(speculative, bool):
         raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
-    crashes = 0 if crash_retries is None else _count("crash_retries", crash_retries, 0, RETRIES_MAX) + 1
+    crashes = (
+        0 if crash_retries is None else checked_count("crash_retries", crash_retries, 0, RETRIES_MAX) + 1
+    )
     try:
         options = _options(cpus, memory, retries, timeout_s, python, disk, replicas, speculative)
     except TypeError:
@@ -228,8 +230,8 @@ def _options(
     if not isinstance(python, str) or (python and not re.fullmatch(r"\d+(\.\d+)*|3\.[1-9][0-9]\+", python)):
         raise ConfigError(f"python is a version such as '3.11' or '3.12+', not {python!r}")
     return TaskOptions(
-        retries=_count("retries", retries, 0, RETRIES_MAX),
-        replicas=_count("replicas", replicas, 1, REPLICAS_MAX),
+        retries=checked_count("retries", retries, 0, RETRIES_MAX),
+        replicas=checked_count("replicas", replicas, 1, REPLICAS_MAX),
         cpus=_number("cpus", cpus),
         memory_bytes=size_bytes(memory),
         timeout_s=_seconds("timeout_s", timeout_s),
@@ -237,12 +239,6 @@ def _options(
         disk_bytes=size_bytes(disk, "disk"),
         is_speculative=speculative,
     )
-
-
-def _count(name: str, value: object, least: int, most: int) -> int:
-    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
-        raise ConfigError(f"{name} is a whole number from {least} to {most}, not {shown(value)}")
-    return value
 
 
 def _seconds(name: str, value: object) -> float:

@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from typing import Final
 
-from swarm.client.specs.sendable import shown
+from swarm.client.specs.sendable import checked_count, shown
 from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.serialization.serialize import dump_value
@@ -33,15 +33,17 @@ def validation_of(chosen: Mapping[str, object], retries: int) -> tuple[Validatio
     if given is None:
         raise ConfigError(f"{next(iter(chosen))} applies to redundant runs; add a quorum, such as quorum=2")
     is_adaptive = isinstance(given, str) and given == ADAPTIVE
-    quorum = 2 if is_adaptive else _count("quorum", given, 1, RUNS_MAX, f" or {ADAPTIVE!r}")
+    quorum = 2 if is_adaptive else checked_count("quorum", given, 1, RUNS_MAX, f" or {ADAPTIVE!r}")
     if is_adaptive and "copies" in chosen:
         raise ConfigError(
             f"copies does not apply to an {ADAPTIVE} quorum, which starts one run; leave it out"
         )
-    copies = 1 if is_adaptive else _count("copies", chosen.get("copies", quorum), quorum, RUNS_MAX)
-    errors_max = _count("max_errors", chosen.get("max_errors", max(retries, quorum - 1)), 0, ERRORS_MAX)
+    copies = 1 if is_adaptive else checked_count("copies", chosen.get("copies", quorum), quorum, RUNS_MAX)
+    errors_max = checked_count(
+        "max_errors", chosen.get("max_errors", max(retries, quorum - 1)), 0, ERRORS_MAX
+    )
     least = max(quorum, copies)
-    runs_max = _count("max_runs", chosen["max_runs"], least, ERRORS_MAX) if "max_runs" in chosen else 0
+    runs_max = checked_count("max_runs", chosen["max_runs"], least, ERRORS_MAX) if "max_runs" in chosen else 0
     is_same = chosen.get("same_platform", False)
     if not isinstance(is_same, bool):
         raise ConfigError(f"same_platform is True or False, not {shown(is_same)}")
@@ -53,12 +55,6 @@ def validation_of(chosen: Mapping[str, object], retries: int) -> tuple[Validatio
         quorum, copies, errors_max, runs_max, deadline, is_adaptive, is_same, packed, has_check
     )
     return (rules, python)
-
-
-def _count(name: str, value: object, least: int, most: int, also: str = "") -> int:
-    if type(value) is not int or not least <= value <= most:
-        raise ConfigError(f"{name} is a whole number from {least} to {most}{also}, not {shown(value)}")
-    return value
 
 
 def _deadline_s(value: object) -> float:

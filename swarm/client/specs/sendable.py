@@ -34,6 +34,13 @@ def checked_text(text: str, what: str, cure: str = "") -> str:
     return text
 
 
+def checked_count(name: str, value: object, least: int, most: int, also: str = "") -> int:
+    """Return an option that is a whole number in a range; `also` names what else it may be."""
+    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
+        raise ConfigError(f"{name} is a whole number from {least} to {most}{also}, not {shown(value)}")
+    return value
+
+
 def readable(text: str) -> str:
     """Return a text that was not chosen for swarm, such as a file's name, with what is no UTF-8 replaced."""
     return text.encode("utf-8", "replace").decode()

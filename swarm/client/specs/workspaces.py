@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say_line
 from swarm.client.specs.allowed_misses import may_miss, refuse_faults
 from swarm.client.specs.held_writes import HeldWrites, holder
 from swarm.client.specs.incoming_writes import IncomingWrites
@@ -44,11 +44,6 @@ _PACKS_MAX: Final = 16
 _USEFUL_SHARE: Final = 0.25
 """Of an earlier pack's chunks that a job must need, since a node that lacks the pack fetches all of it."""
 _IN_ORDERS_BYTES_MAX: Final = 256
-
-
-def say_line(line: str) -> None:
-    """Tell the user something about their files."""
-    say(f"swarm: {line}\n")
 
 
 def for_many_tasks(data: Data) -> Data:

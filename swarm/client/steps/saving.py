@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, final
 
 from swarm.client.connection.script_restart import Patient
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say_line
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.control import report_fault
 from swarm.client.management.kept_originals import KeptOriginals
@@ -168,12 +168,12 @@ class FileSaver:
         def from_top(name: str) -> str:
             return layout.tree_name(from_result_name(name)) if layout.top else name
 
-        writer = ResultWriter(top, _say, Home(default_home()).saved, before_change=workspace.preserve)
+        writer = ResultWriter(top, say_line, Home(default_home()).saved, before_change=workspace.preserve)
         for archive in self._results.archives(steps, root, names, self._submitted_at) if names else ():
             with Staged(top) as staged:
                 stage_result(archive, "", staged, rename=from_top)
                 new = [entry.name for entry in staged.entries() if not os.path.lexists(top / entry.name)]
-                keep = KeptOriginals(root, _say).keeper(archive, staged.doubts)
+                keep = KeptOriginals(root, say_line).keeper(archive, staged.doubts)
                 writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
                 workspace.note_returned(new)
         self._faults += writer.take_faults(set(map(layout.tree_name, workspace.returned)))
@@ -196,7 +196,3 @@ class FileSaver:
 
 def _layer_of(step: Result) -> tuple[int, int]:
     return step.task, step.output
-
-
-def _say(line: str) -> None:
-    say(f"swarm: {line}\n")
