@@ -1,8 +1,10 @@
 """Ways in which a task can depend on something that neither its key nor its own system calls show."""
 
+import contextlib
 import os
 import re
 import shutil
+import sqlite3
 import struct
 import subprocess
 import sys
@@ -373,3 +375,32 @@ def test_a_task_with_a_graph_uses_what_it_reads_and_not_what_its_planner_compare
     graph.add_edge("writer", "later", order_only=True)
     """
     assert run({"which": "new"}, PARENT + writer)[0] == "b2\n"
+
+
+def test_a_cache_without_a_frame_of_its_own_keeps_a_file_for_later_tasks(project):
+    body = """
+        import helpers
+        def rate(*_): return helpers.load(Path("rate"))
+        add("first", lambda: rate() * 0), add("second", rate, after=["first"])
+    """
+    helpers = "import functools, pathlib\nload = functools.cache(pathlib.Path.read_text)"
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers})
+    for rate in "12":
+        project.write({"rate": rate})
+        assert project.run("submit", "--reuse", "dag.py").out == f"{rate}\n"
+
+
+def test_a_database_that_sqlite_attaches_counts_on_a_node_that_cannot_trace(project):
+    body = """
+        import sqlite3
+        def total():
+            database = sqlite3.connect(":memory:")
+            database.execute("attach 'rows.db' as other")
+            return database.execute("select sum(n) from other.t").fetchone()[0]
+        add("total", total)
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE)})
+    for total in "12":
+        with contextlib.closing(sqlite3.connect(project.folder / "rows.db")) as rows:
+            rows.executescript("create table if not exists t (n); insert into t values (1)")
+        assert project.run("submit", "--reuse", *UNTRACED, "dag.py").out == f"{total}\n"

@@ -41,6 +41,7 @@ class AuditedUses:
         self._node_home = node_home.resolve()
         self._skipped = (*installation(), f"{node_home}/", f"{self._node_home}/")
         self._module_count = 0
+        self._effect = ""
         self._call: CallObserver | None = None
         self._listings = Listings(str(tree.root))
         audit_tests()
@@ -65,12 +66,16 @@ class AuditedUses:
             tree.reserve()
             last.note(None)
             self._call.note(None)
-        trace = last.paths.with_paths(Trace(True, effect=unheard(last.effect)))
+        trace = last.paths.with_paths(Trace(True, effect=self._effect or unheard(last.effect)))
+        self._effect = ""
         return trace, tree.watcher.observations_of(last.paths, listings), last.paths.begun()
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
         if self._call is None:
             return
+        if event == "sqlite3.connect":  # ATTACH opens further files without an event
+            self._effect = "it uses SQLite"
+            self._call.activity[0] = True
         if event in _HIDING:
             callers = _callers()
             is_importing = any(
