@@ -189,7 +189,7 @@ def warnings_if_here(
     for miss in misses_in(note, origins, since):
         if with_data or not miss.is_data:
             deed = "lists a folder without" if "\0" in miss.pattern else "uses the path"
-            text = f"a task on {miss.node} {deed} {miss.name!r}, which only this computer has"
+            text = f"a task on {miss.node} {deed} {miss.name!r}, which swarm has not sent"
             if miss.deed:
                 text = f"a task on {miss.node} {miss.deed.format(repr(miss.name))}"
             subject = str(miss.path.parent) if miss.deed == _LEFT else miss.name
@@ -198,7 +198,7 @@ def warnings_if_here(
         with contextlib.suppress(*_MALFORMED):
             for pattern in filter(has_match, json.loads(found[1])):
                 text = (
-                    f"a task on {found[2]} uses the path {pattern!r}, but only this computer has files there"
+                    f"a task on {found[2]} uses the path {pattern!r}, but swarm has not sent your files there"
                 )
                 yield pattern.rpartition("/")[0] or ".", f"{WARNING}{text}; {found[3].rstrip()}\n"
 

@@ -61,7 +61,7 @@ def report_missed(
     for deed in sorted({miss.deed for miss in misses}):
         alike = [miss for miss in misses if miss.deed == deed]
         shown = listed(sorted({miss.name for miss in alike}), 3)
-        what = (deed or "looked in vain for {}, which only this computer has").format(shown)
+        what = (deed or "looked in vain for {}, which swarm has not sent").format(shown)
         complain(f"tasks {what}; {advice_for(alike)}; --allow-missing accepts the results as they are")
     # An update may reuse the result of a task that has lacked a program.
     jobs = {} if allows_missing() else {own[0].job: own[0].origins for own in results}
