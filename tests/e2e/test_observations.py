@@ -33,7 +33,7 @@ LOOKS_FOR_GIT = "import os; os.path.exists('.GIT'.lower())"
 def flags_in(errors):
     return [
         word
-        for one in re.findall(r"this computer has; .* add (--[^,;\n]*)", errors)
+        for one in re.findall(r"swarm has not sent; .* add (--[^,;\n]*)", errors)
         for word in shlex.split(one)
     ]
 
