@@ -243,10 +243,7 @@ class MeshWorld:
         """Queue tasks for an executor."""
         checked = None
         for task in effect.tasks:
-            names = (
-                task.function and task.function.name,
-                [one.name for one in task.inputs] if task.inputs else None,
-            )
+            names = [one.name for one in [*task.inputs, task.function] if one and one.data is None]
             if names != checked:
                 self._results.check_inputs(task)
                 checked = names

@@ -148,6 +148,11 @@ def list_of(field: object) -> list[object]:
     return field
 
 
+def are_counts(first: object, second: object, last: int = _COUNT_LAST) -> bool:
+    """Return whether two values are ints from 0 to `last`."""
+    return type(first) is int and type(second) is int and 0 <= first <= last and 0 <= second <= last
+
+
 def split_rows(payload: bytes, count: int) -> tuple[list[object], list[int]]:
     """Return the first `count` fields of a valid array, and the bounds of the items of the array behind them.
 

@@ -13,10 +13,10 @@ from hashlib import blake2b, file_digest
 from typing import Any, Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, NodeId
+from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, NODE_ID_SIZE, NodeId
 from swarm.core.records import Record
 from swarm.core.work import WORK
-from swarm.wire.codec import Body, body_of, list_of
+from swarm.wire.codec import Body, are_counts
 from swarm.wire.messages import ERROR_TASK
 
 MISSING_EDGE: Final = "MissingEdge"
@@ -370,25 +370,30 @@ def completion_untrusted(fields: list[object]) -> Completion:
         DecodeError: the layout is wrong.
     """
     WORK.units += 1
-    body = Body(fields)
-    task, attempt = body.take_index(), body.take_index()
-    node = body.take_id(NODE_ID_SIZE)
-    inputs_digest = body.take_bytes()
-    duration_s = body.take_number()
-    outputs_field, failure_field = body.take_any(), body.take_any()
-    if attempt < 1 or duration_s < 0 or (outputs_field is None) == (failure_field is None):
-        raise DecodeError("a completion has an attempt >= 1, a duration >= 0, and outputs or a failure")
-    if isinstance(outputs_field, list):
-        outputs = [_output_untrusted(item) for item in outputs_field]
-        return _timed(Completion(task, attempt, node, inputs_digest, duration_s, outputs, None), body)
-    failure = failure_untrusted(list_of(failure_field))
-    return _timed(Completion(task, attempt, node, inputs_digest, duration_s, None, failure), body)
+    if len(fields) < 7:
+        raise DecodeError("a completion has at least 7 fields")
+    task: Any = fields[0]
+    attempt: Any = fields[1]
+    node, inputs_digest, made, error = fields[2], fields[3], fields[5], fields[6]
+    duration_s = Body(fields[4:5]).take_number()
+    if not are_counts(task, attempt, INDEX_MAX - 1) or attempt < 1 or duration_s < 0:
+        raise DecodeError("a completion has a task, an attempt >= 1 and a duration >= 0")
+    if not (isinstance(node, bytes) and len(node) == NODE_ID_SIZE and isinstance(inputs_digest, bytes)):
+        raise DecodeError("a completion has a node and a digest of its inputs")
+    if isinstance(made, list) and error is None:
+        completion = Completion(task, attempt, node, inputs_digest, duration_s, outputs_untrusted(made), None)
+    elif isinstance(error, list) and made is None:
+        completion = Completion(
+            task, attempt, node, inputs_digest, duration_s, None, failure_untrusted(error)
+        )
+    else:
+        raise DecodeError("a completion has an array of outputs or a failure")
+    return _timed(completion, Body(fields[7:])) if len(fields) > 7 else completion
 
 
 def _timed(completion: Completion, rest: Body) -> Completion:
-    if rest.has_more():
-        completion.ended_at = rest.take_number()
-        completion.slot = rest.take_index()
+    completion.ended_at = rest.take_number()
+    completion.slot = rest.take_index()
     if rest.has_more():
         completion.fetch_began_s = max(0.0, rest.take_number())
         completion.fetch_ended_s = max(0.0, rest.take_number())
@@ -403,7 +408,7 @@ def outputs_untrusted(fields: list[object]) -> list[Output]:
     Raises:
         DecodeError: the layout is wrong.
     """
-    return [_output_untrusted(item) for item in fields]
+    return [output_untrusted(item) for item in fields]
 
 
 def failure_untrusted(fields: list[object]) -> Failure:
@@ -426,25 +431,19 @@ def failure_untrusted(fields: list[object]) -> Failure:
     return Failure(kind, type_name, message, traceback, pickled, status, records, is_of_node, printed_bytes)
 
 
-def take_output(body: Body) -> Output:
-    """Return the output in the next four fields, without what a program's output tells behind them.
-
-    Raises:
-        DecodeError: they are not those of an output.
-    """
-    digest = body.take_id(DIGEST_SIZE)
-    size, encoding = body.take_int(), body.take_int()
-    data = body.take_any()
+def output_untrusted(item: object) -> Output:
+    """Return one output; raises DecodeError. Several nodes decode each, and a `Body` takes thrice as long."""
+    if not isinstance(item, list) or len(item) < 4:
+        raise DecodeError("an output is an array of at least 4")
+    digest, size, encoding, data = item[0], item[1], item[2], item[3]
+    if not (isinstance(digest, bytes) and len(digest) == DIGEST_SIZE and are_counts(size, encoding)):
+        raise DecodeError("an output has a digest, a size and an encoding")
     if data is not None and (not isinstance(data, bytes) or len(data) != size):
         raise DecodeError("an output's data is missing or as long as its size")
-    return Output(digest, size, encoding, data)
-
-
-def _output_untrusted(item: object) -> Output:
-    body = body_of(item)
-    output = take_output(body)
-    if not body.has_more():
-        return output
-    names = [Body([name]).take_text() for name in body.take_list()]
-    record = body.take_bytes() if body.has_more() else b""
-    return Output(output.digest, output.size, output.encoding, output.data, tuple(names), record)
+    if len(item) == 4:
+        return Output(digest, size, encoding, data)
+    names, record = item[4], item[5] if len(item) > 5 else b""
+    if not (isinstance(names, list) and isinstance(record, bytes)):
+        raise DecodeError("an output ends with a list of programs and a record")
+    unstarted = tuple([Body([name]).take_text() for name in names]) if names else ()
+    return Output(digest, size, encoding, data, unstarted, record)

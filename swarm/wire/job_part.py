@@ -40,7 +40,7 @@ from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resourc
 from swarm.core.work import WORK
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, body_of, pack, split_rows, unpack_untrusted
-from swarm.wire.facts import Output, digest_of, take_output
+from swarm.wire.facts import Output, digest_of, output_untrusted
 from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PROGRAM, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
@@ -492,7 +492,7 @@ def data_output_untrusted(payload: bytes) -> Output:
     fields = unpack_untrusted(payload)
     if not isinstance(fields, list):
         raise DecodeError("the payload of a data task is an array")
-    return take_output(Body(fields))
+    return output_untrusted(fields[:4])
 
 
 def job_part_untrusted(blob: bytes) -> JobPart:

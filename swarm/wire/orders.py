@@ -23,6 +23,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import (
     DIGEST_SIZE,
     GATHERED,
+    INDEX_MAX,
     JOB_ID_SIZE,
     NODE_ID_SIZE,
     AttemptKey,
@@ -32,7 +33,7 @@ from swarm.core.ids import (
 )
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted, whole_units
-from swarm.wire.codec import Body, body_of, unpack_body_untrusted
+from swarm.wire.codec import Body, are_counts, body_of, list_of, unpack_body_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
@@ -351,17 +352,17 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
 
 
 def _input_untrusted(item: object) -> InputRef:
-    body = body_of(item)
-    task, output = body.take_index(), body.take_index()
-    digest = body.take_any()
-    size, encoding = body.take_int(), body.take_int()
-    data = body.take_any()
+    if not isinstance(item, list) or len(item) < 7:
+        raise DecodeError("an input is an array of at least 7")
+    task, output, digest, size, encoding, data = item[0], item[1], item[2], item[3], item[4], item[5]
+    if not (are_counts(task, output, INDEX_MAX - 1) and are_counts(size, encoding)):
+        raise DecodeError("an input has a task, an output, a size and an encoding")
     if digest is not None and (not isinstance(digest, bytes) or len(digest) != DIGEST_SIZE):
         raise DecodeError("an input's digest is missing or a digest")
     if data is not None and (not isinstance(data, bytes) or digest is None or len(data) != size):
         raise DecodeError("an input's data is missing or as long as its size, with a digest")
     holders: list[NodeId] = []
-    for holder in body.take_list():
+    for holder in list_of(item[6]):
         if not isinstance(holder, bytes) or len(holder) != NODE_ID_SIZE:
             raise DecodeError("an input's holders are node ids")
         holders.append(holder)

@@ -223,7 +223,6 @@ PRIVATE = {
     ("block_fetch.py", "_range_untrusted"): "block-answers",
     ("progress.py", "_stage_untrusted"): "job-progress",
     ("executor_frames.py", "_frame_untrusted"): "executor-frames",
-    ("facts.py", "_output_untrusted"): "outputs",
     ("job_part.py", "_task_untrusted"): "job-part",
     ("job_part.py", "_hints_untrusted"): "job-part",
     ("job_part.py", "_with_places_untrusted"): "job-part",
@@ -240,7 +239,7 @@ def test_every_function_for_untrusted_bytes_is_in_the_table() -> None:
     # Reached through others: a node routes to the first eight, MarcoPolo's doors to the last two.
     inner = {"decode_untrusted", "running_untrusted", "copies_untrusted", "copy_untrusted"}
     inner |= {"completions_untrusted", "holding_untrusted", "add_untrusted", "task_intents_untrusted"}
-    inner |= {"uid_of_untrusted", "object_untrusted", "task_checkpoint_untrusted"}
+    inner |= {"output_untrusted", "uid_of_untrusted", "object_untrusted", "task_checkpoint_untrusted"}
     for path in (ROOT / "swarm").rglob("*.py"):
         for name in re.findall(r"def (\w+_untrusted)\(", path.read_text(encoding="utf-8")):
             is_fuzzed = (path.name, name) in PRIVATE if name.startswith("_") else name in known | inner

@@ -50,6 +50,7 @@ from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
 from swarm.state.generators import may_have_generator
+from swarm.state.global_watch import ATOMS
 from swarm.wire.facts import Failure, Output, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
@@ -205,7 +206,8 @@ class PythonRunner:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         if is_of_user:
-            has_generator = given is not None and (given.inputs or may_have_generator(payload))
+            is_flat = given is None or (not kwargs and ATOMS.issuperset(map(type, args)))
+            has_generator = given and not is_flat and (given.inputs or may_have_generator(payload))
             self._state.before_call(loaded, (args, kwargs) if has_generator else None)
         self._functions.before_call()
         try:

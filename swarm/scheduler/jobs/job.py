@@ -816,9 +816,8 @@ class Job:
             self.early.setdefault(task.index, []).append(completion)
             self._leave_running(task)
             return False
-        if completion.node == REUSED and self.layers.is_offer_valid(
-            self.tasks, task, completion.inputs_digest
-        ):
+        is_conditional = completion.node == REUSED and completion.inputs_digest != expected
+        if is_conditional and self.layers.is_offer_valid(self.tasks, task, completion.inputs_digest):
             completion = Completion(task.index, completion.attempt, REUSED, expected, 0.0, outputs, None)
         if expected != completion.inputs_digest:
             self._leave_running(task)

@@ -109,6 +109,8 @@ class Page:
             self.tasks = list(_NO_TASKS)
         while len(self.tasks) <= at:
             self.tasks.append(None)
+        if self.is_packed(at):
+            self.flags[at], self._tails[at] = NOT_PACKED, b""
         self.unpacked_count += 1 if self.tasks[at] is None else 0
         self.tasks[at] = task
 
@@ -124,7 +126,7 @@ class Page:
         self.flags[at], self.waiting[at] = flags_of(task), task.waiting_count
         row = (task.rank, task.consumers_left, task.klass, task.number, task.part, task.urgency)
         _ROW.pack_into(self._rows, at * _ROW_BYTES, *row)
-        if task.attempts or task.state in (DONE, FAILED):
+        if task.attempts or (task.state in (DONE, FAILED) and not _is_in_part(task)):
             self._tails[at] = pack([task.dependents.tobytes(), _outcome_of(task)])
         elif task.dependents:
             self._tails[at] = pack([task.dependents.tobytes()])
@@ -139,7 +141,7 @@ class Page:
         return _ROW.unpack_from(self._rows, at * _ROW_BYTES)
 
     def read(self, index: int, spec: TaskSpec) -> Task:
-        """Unpack a task."""
+        """Return a copy of a packed task; `place` unpacks it."""
         at = index & PAGE_MASK
         flags = self.flags[at]
         task = Task(index, spec, flags & STATE_MASK)
@@ -151,8 +153,8 @@ class Page:
             task.dependents.frombytes(tail[0])
             if len(tail) > 1:
                 _restore_outcome(task, tail[1])
-        self.flags[at], self._tails[at] = NOT_PACKED, b""
-        self.place(at, task)
+        if _is_in_part(task):
+            task.outputs = [data_output_untrusted(spec.payload)]
         return task
 
     def cancel(self) -> None:
@@ -202,8 +204,6 @@ def _output_of(row: Any) -> Output:
 def _restore_outcome(task: Task, fields: Any) -> None:
     outputs, failure, task.failed_on, run, tries, why = fields
     task.outputs = None if outputs is None else [_output_of(row) for row in outputs]
-    if _is_in_part(task):
-        task.outputs = [data_output_untrusted(task.spec.payload)]
     task.failure = None if failure is None else Failure(*failure)
     task.attempts, task.ran_on, task.duration_s, task.inputs_digest, task.spare_attempt = run
     task.deaths, task.node_faults, task.node_deaths, task.failures, task.retractions, task.not_before = tries

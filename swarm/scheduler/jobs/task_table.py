@@ -204,10 +204,10 @@ class TaskTable:
         return tasks
 
     def read(self, indexes: list[int]) -> Iterator[Task]:
-        """Yield some tasks. What is unpacked meanwhile is packed again: it must not be kept."""
+        """Yield some tasks, the packed ones as copies. What is unpacked meanwhile is packed again."""
         for index in indexes:
             mark = self.mark()
-            yield self[index]
+            yield self._copy_of(index) if index in self and self.is_packed(index) else self[index]
             self.repack(mark)
 
     def skip_unnamed(self, name: str, first: int) -> int:
@@ -255,10 +255,18 @@ class TaskTable:
         if task.part in self.parts and is_packable(task) and not (task.holders or task.copies):
             self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task)
             self._count_packed(task, 1)
+            self._note_use(task)
 
-    def _unpack(self, page: Page, index: int) -> Task:
+    def _copy_of(self, index: int) -> Task:
+        page = self._pages[index >> PAGE_BITS]
         task = page.read(index, self._spec_of(index, page.row(index & PAGE_MASK)[4]))
         task.job = self.job
+        self._note_use(task)
+        return task
+
+    def _unpack(self, page: Page, index: int) -> Task:
+        task = self._copy_of(index)
+        page.place(index & PAGE_MASK, task)
         self._packable.append(task)
         self._count_packed(task, -1)
         return task
@@ -273,13 +281,19 @@ class TaskTable:
         return self._readers[part].spec(index)
 
     def _count_packed(self, task: Task, sign: int) -> None:
-        WORK.units += 1
+        size_bytes = inline_bytes(task)
         self.packed_count += sign
-        self.packed_payload_bytes += sign * (len(task.spec.payload) + inline_bytes(task))
+        self.packed_payload_bytes += sign * (len(task.spec.payload) + size_bytes)
         if not task.is_final():
             self.packed_unfinished += sign
+        elif not task.is_released:
+            self.packed_bytes += sign * size_bytes
+
+    def _note_use(self, task: Task) -> None:
+        """Count the work of packing or reading a task, and compress the page that has been unused longest."""
+        WORK.units += 1
+        if not task.is_final():
             return
-        self.packed_bytes += 0 if task.is_released else sign * inline_bytes(task)
         number = task.index >> PAGE_BITS
         self._open[number] = self._open.pop(number, True)
         if len(self._open) > OPEN_PAGES_MAX:

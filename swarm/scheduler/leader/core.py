@@ -653,7 +653,7 @@ class Scheduler:
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.results.note_released(job)
         self._components.spares.hold_back(job)
-        self.dispatcher.release_idle(job)
+        self.dispatcher.release_idle(job, not (job.verdict and self.watches.is_replaying(job)))
         if job.has_more_to_pack() or (job.due_roots and job.has_all_parts()):
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
 

@@ -61,7 +61,7 @@ from swarm.scheduler.placement.second_runs import (
 from swarm.scheduler.placement.shared_inputs import leave_layers_remote, prefer_peers
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
-from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
+from swarm.wire.batches import BYTES_MAX, cut_rows
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
 from swarm.wire.levels import LEVEL_0_10
@@ -100,6 +100,7 @@ CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
 NAMED_MAX: Final = 8
+INPUT_ROW_BYTES: Final = 56
 DESCRIBING_PAUSE_S: Final = 0.005
 """Between two slices of the groups of one task; see `group_orders`."""
 
@@ -595,7 +596,7 @@ class Dispatcher:
         if job.home and job.has_commands():
             prefer_peers(job, task, worker, order)
         row = order.to_wire()
-        if _carries_data(order) and weight_of(row) > BYTES_MAX:
+        if _is_overloaded(order):
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
@@ -704,7 +705,7 @@ class Dispatcher:
             self.cancel(job, index, attempt, node)
         job.stopped = []
 
-    def release_idle(self, job: Job) -> None:
+    def release_idle(self, job: Job, may_pack: bool = True) -> None:
         """Tell nodes of the outputs of a job that nobody needs any more, and pack what has ended."""
         if job.has_layers:
             job.free_layers()
@@ -716,7 +717,8 @@ class Dispatcher:
             self.release(job, index, job.tasks[index].output_count(), holders)
         job.released = []
         # At its end nearly all tasks of a job are due, which would take a board longer than an election.
-        for task, holders in job.pack_finished(job.slice_tasks // 2 + 1 if job.verdict else INDEX_MAX):
+        most = job.slice_tasks // 2 + 1 if job.verdict else INDEX_MAX
+        for task, holders in job.pack_finished(most if may_pack else 0):
             self.release(job, task.index, task.spec.output_count, holders)
 
     def recall_ahead(self, job: Job, task: Task, makers: tuple[NodeId, ...] = ()) -> None:
@@ -822,11 +824,13 @@ def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
     return is_able and (is_kept or worker.node in job.passed_by.get(task.part, []))
 
 
-def _carries_data(order: Assignment) -> bool:
+def _is_overloaded(order: Assignment) -> bool:
+    """Return whether an order carries the bytes of inputs, and does not fit into a message with them."""
+    carried_bytes = 0
     for ref in order.inputs:
-        if ref.data is not None:
-            return True
-    return False
+        carried_bytes += 0 if ref.data is None else ref.size
+    other_bytes = INPUT_ROW_BYTES * len(order.inputs) + len(order.payload) + len(order.environment)
+    return carried_bytes > 0 and carried_bytes + other_bytes > BYTES_MAX
 
 
 def _flush(orders: dict[NodeId, list[object]], kind: int, effects: list[Effect]) -> None:

@@ -243,6 +243,8 @@ def lacking_data(job: Job, task: Task) -> int:
     """Return an input of a task that the client brought and no node has at present, -1 when there is none."""
     is_flat_group = task.index in job.groups and task.index not in job.fan_outs.templates
     for index in job.data_members[task.index] if is_flat_group else producers_of(task):
+        if job.tasks.is_packed(index):  # so it is no group, and no data in a store
+            continue
         source = job.tasks[index]
         if source.spec.kind == KIND_DATA and not is_available(source):
             return index

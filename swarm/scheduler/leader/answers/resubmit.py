@@ -306,16 +306,15 @@ def finished_tasks(
     environment: bytes | None = None
     rows: list[object] = []
     answer: dict[str, object] = {"records": rows, KEY_PARTS: job.meta.get(KEY_PARTS, {})}
-    size, mark = 0, job.tasks.mark()
-    for index in job.tasks.find(
-        _FINISHED if of_graph else _RESULTS,
-        max(first, 0) if isinstance(first, int) else 0,
-        job.slice_tasks + 1,
+    size = 0
+    start = max(first, 0) if isinstance(first, int) else 0
+    for task in job.tasks.read(
+        job.tasks.find(_FINISHED if of_graph else _RESULTS, start, job.slice_tasks + 1)
     ):
+        index = task.index
         if len(rows) >= job.slice_tasks or size >= BYTES_MAX:
             answer["next"] = index
             break
-        task = job.tasks[index]
         spec, outputs = task.spec, task.outputs or []
         available = [available_output(job, task, number, records) for number in range(len(outputs))]
         is_lost = any([output is None for output in available])
@@ -341,7 +340,6 @@ def finished_tasks(
                 row[3] = outputs[0].record  # a brief one
         rows.append(row)
         size += len(pack(row))
-    job.tasks.repack(mark)
     return answer
 
 

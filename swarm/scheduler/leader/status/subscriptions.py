@@ -122,6 +122,11 @@ class Watches:
             self._continue_replay(self.replays.pop(key), key[1], False)
             self.replay_at = now + SLICE_PAUSE_S
 
+    def is_replaying(self, job: Job) -> bool:
+        """Return whether `tell_owed` is about to read the results of a job."""
+        is_owed = job.job in self._owed and not self._is_uncertain(job)
+        return is_owed or any([key[0] == job.job for key in self.replays])
+
     def _is_uncertain(self, job: Job) -> bool:
         """Return whether a job would be shown as running although watchers may know that it has ended.
 

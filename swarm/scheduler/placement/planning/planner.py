@@ -415,6 +415,8 @@ class Planner:
     def _is_contended(self, job: Job) -> bool:
         """Return whether every core should be busy, or tasks should start in the order of their heaps."""
         self._count_usable()
+        if job.due_roots and job.has_all_parts():
+            return True  # a wide fan-out has only its first items yet
         if self._are_alike and len(job.tasks) - job.done > WHOLE_MAX:
             return True  # any core is as good as another, and the end is far
         return self._waiting_jobs > 1 or job.ready_count > WHOLE_MAX or job.is_in_order or self._has_probe
