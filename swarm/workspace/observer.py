@@ -31,7 +31,7 @@ _SOUGHT: Final = 1 << 13
 _ASKED: Final = 1 << 14
 """A program that may do something else if the name exists has learnt that it does not."""
 _PARENT: Final = 1 << 15
-"""It was missed on the way to making a folder in it."""
+"""It was missed on the way to making a folder in it, or an image of that name."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)

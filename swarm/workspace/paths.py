@@ -26,7 +26,8 @@ TREE_PREFIX: Final = "workspace-"
 UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 MADE_AS_PARENT: Final = "/.//."
-"""Ends the path by which Python tells that `os.makedirs` makes a folder on the way to another."""
+"""Ends the path by which Python tells that `os.makedirs` makes a folder on the way to another, or that
+Pillow creates an image. Both have missed the name once, and would do the same if it existed."""
 OWN_USE: Final = 0x53574D31
 """A `dir_fd` that no process has. The kernel ignores it beside an absolute path, and the tracer's filter
 lets such a call pass: so swarm uses its own files without a stop."""

@@ -11,6 +11,9 @@ import sys
 
 import pytest
 
+from swarm.exec.runtime.reuse.recording import record_of
+from swarm.workspace.observations import unobserved
+from swarm.workspace.tracing.trace import Trace
 from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
 from tests.e2e.test_reuse import runs, script
 
@@ -233,6 +236,35 @@ def test_a_file_that_a_worker_has_kept_reaches_a_task_that_names_no_module(proje
     project.write({"c.txt": "2"})
     assert causes(project)["later"] == "their worker had loaded 'c.txt', which has changed"
     assert project.run("submit", "--reuse", "dag.py").out == "2\n"
+
+
+def test_a_saved_figure_counts_only_for_a_task_that_asks_for_it(project):
+    pytest.importorskip("matplotlib")
+    body = """
+        def draw(name, *_):
+            from matplotlib.figure import Figure
+            if name != "asks" or not os.path.exists("asks.png"):
+                Figure().savefig(f"{name}.png")
+        add("first", draw, "first")
+        add("second", draw, "second", after=["first"])
+        add("asks", draw, "asks", after=["second"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE)})
+    project.run("submit", "dag.py")
+    assert causes(project) == {"asks": "'asks.png' has changed"}
+    project.run("submit", "dag.py")
+    project.write({"first.png": "edited"})
+    assert causes(project) == {"first": "'first.png' has changed"}
+
+
+def test_a_folder_that_another_process_has_made_first_is_no_miss(tmp_path):
+    missed = frozenset([str(tmp_path / name) for name in ("used", "other", "absent")])
+    written = frozenset([str(tmp_path / name / "library") for name in ("used", "absent")])
+    (tmp_path / "used").mkdir()
+    (tmp_path / "other").mkdir()
+    seen = unobserved()._replace(missed=missed, written=written)
+    record = record_of(Trace(), seen, tmp_path / "work", None, tmp_path / "node", [])
+    assert [file.name for file in record.node_files] == [f"{tmp_path}/absent", f"{tmp_path}/other"]
 
 
 def test_a_file_that_a_module_reads_and_does_not_keep_counts_only_for_that_task(project):

@@ -23,6 +23,7 @@ from swarm.wire.layer_views import LayerIndex, condition_of
 from swarm.wire.messages import KIND_DATA, KIND_GROUP
 from swarm.wire.stacks import bulk_of, freed_size, is_freed
 from swarm.wire.step_outputs import has_step_outputs
+from swarm.workspace.folders.library_caches import is_disposable
 from swarm.workspace.steps.task_record import watched_by
 
 if TYPE_CHECKING:
@@ -293,7 +294,8 @@ class Plan:
                 self.open.add(index)
                 record = self._offers[index].run.task.record
                 # These were checked before the tasks that run now could change them.
-                if record is not None and (outside := record.outside_data()):
+                used = record.outside_data() if record else set()
+                if outside := [name for name in used if not is_disposable(name.removeprefix("~/"))]:
                     self._withdraw(index, f"a task before them may change {min(outside)!r}")
 
     def _needs_of(self, index: int) -> set[int]:

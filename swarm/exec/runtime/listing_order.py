@@ -135,10 +135,16 @@ def _tell_pattern(event: str, args: tuple[Any, ...]) -> None:
     if event in _GLOBS:
         at, start = _GLOBS[event]
         os.access(_MARK + (start.encode() + os.fsencode(args[at])).hex(), os.F_OK)
-    elif event == "os.mkdir":
-        caller = sys._getframe(1)  # noqa: SLF001 - documented
-        if caller.f_code.co_name == "makedirs" and caller.f_back and caller.f_back.f_code is caller.f_code:
-            os.access(f"{os.fsdecode(args[0])}/.//.", os.F_OK)  # `swarm.workspace.paths.MADE_AS_PARENT`
+    elif event in ("os.mkdir", "open") and _has_asked_idly(sys._getframe(1)):  # noqa: SLF001 - documented
+        os.access(f"{os.fsdecode(args[0])}/.//.", os.F_OK)  # `swarm.workspace.paths.MADE_AS_PARENT`
+
+
+def _has_asked_idly(caller: FrameType) -> bool:
+    """Return whether a function has missed the name that it creates, and would do the same if it existed."""
+    if caller.f_code.co_name == "makedirs":
+        return caller.f_back is not None and caller.f_back.f_code is caller.f_code
+    is_pillow = caller.f_code.co_name == "save" and caller.f_globals.get("__name__") == "PIL.Image"
+    return is_pillow and caller.f_locals.get("created") is True
 
 
 def audited_caller(event: str, frame: FrameType) -> FrameType:

@@ -168,7 +168,8 @@ class CallRecords:
             self._has_state |= not has_imported
         elif has_imported or indirect or self._installed:
             # It is not known who has tested a name, or has opened it outside Python.
-            self._remember(_without(own, direct - indirect))
+            overwritten = set(own.replaced) - set(own.read)  # as with a new file, nothing of it was loaded
+            self._remember(_without(own, (direct - indirect) | overwritten))
             # A fresh executor costs less than records that are too long for any reuse.
             current.is_retiring |= len(self._packed) > RECORD_BYTES_MAX // 2 and not self._has_state
         uses.clear()

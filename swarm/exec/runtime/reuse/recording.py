@@ -56,9 +56,14 @@ def record_of(
     # Programs count by their builds, and not by each place in which they were looked for.
     missed = [one for one in seen.missed if one.rpartition("/")[0] not in search]
     tested = [one for one in seen.tested if one[0] == "/" and not os.path.isdir(one)]  # noqa: PTH112 - never raises
-    outside = (
-        {*seen.read, *seen.listed, *tested, *missed} - seen.written - {one.path for one in trace.programs}
-    )
+    # Work that has missed a folder and written into it would have made it, had no other process been first.
+    made = {str(above) for one in seen.written if one[0] == "/" for above in Path(one).parents} & seen.missed
+    own = {
+        *seen.written,
+        *filter(os.path.isdir, made - {*seen.listed}),
+        *[one.path for one in trace.programs],
+    }
+    outside = {*seen.read, *seen.listed, *tested, *missed} - own
     files = [
         NodeFile(_in_home(path), "", "" if path in seen.missed else version_at(path))
         for path in outside
