@@ -37,12 +37,12 @@ def write_all(descriptor: int, data: bytes | memoryview) -> None:
             select.select([], [descriptor], [])
 
 
-def send_from(descriptor: int, stream: Stream) -> None:
+def send_from(descriptor: int, stream: Stream, kind: int = DATA) -> None:
     """Copy a file into a stream, until either ends."""
     with contextlib.suppress(OSError, AttributeError):  # a pipe on Linux: fewer and larger messages
         fcntl.fcntl(descriptor, fcntl.F_SETPIPE_SZ, CHUNK_BYTES)
     while data := read_some(descriptor):
-        stream.send(DATA, data)
+        stream.send(kind, data)
 
 
 def send_input(descriptor: int, stream: Stream) -> None:
