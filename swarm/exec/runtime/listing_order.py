@@ -135,12 +135,14 @@ def _tell_pattern(event: str, args: tuple[Any, ...]) -> None:
     if event in _GLOBS:
         at, start = _GLOBS[event]
         os.access(_MARK + (start.encode() + os.fsencode(args[at])).hex(), os.F_OK)
-    elif event in ("os.mkdir", "open") and _has_asked_idly(sys._getframe(1)):  # noqa: SLF001 - documented
+    elif event in ("os.mkdir", "open") and _has_asked_idly(sys._getframe().f_back):  # noqa: SLF001 - documented
         os.access(f"{os.fsdecode(args[0])}/.//.", os.F_OK)  # `swarm.workspace.paths.MADE_AS_PARENT`
 
 
-def _has_asked_idly(caller: FrameType) -> bool:
+def _has_asked_idly(caller: FrameType | None) -> bool:
     """Return whether a function has missed the name that it creates, and would do the same if it existed."""
+    if caller is None:  # Python itself opens its script
+        return False
     if caller.f_code.co_name == "makedirs":
         return caller.f_back is not None and caller.f_back.f_code is caller.f_code
     is_pillow = caller.f_code.co_name == "save" and caller.f_globals.get("__name__") == "PIL.Image"
