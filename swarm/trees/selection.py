@@ -38,7 +38,6 @@ _SETTINGS: Final = (".json", ".toml", ".yaml", ".yml", ".ini", ".cfg")
 _SETTINGS_BYTES_MAX: Final = 16 * 1024
 _KEY_OR_BRACKET: Final = r'(?m)(^\s*[\w.-]+|"[^"\n]*")\s*[:=]|^\[[\w.]+\]|(?<=\s)\[|\]\s*$'
 _SYSTEM: Final = re.compile(r"/(bin|dev|etc|lib\w*|opt|proc|run|sbin|sys|usr|var)(/|$)|/[^/]*$")
-"""The folder of a task."""
 _PYTHON: Final = re.compile(r"python[\d.]*|gunicorn|uvicorn")
 _COMPANIONS: Final = (".data", "_data", "-wal")
 """Endings of files that are read with the one whose name they extend: ONNX's weights, SQLite's log."""
