@@ -81,7 +81,8 @@ class Mac(Board):
         subprocess.run(["chown", "-R", "nobody:", host.folder / ".local"], check=True)
         shutil.copy(BUILD, host.folder / ".host")
         with (host.folder / ".host/sitecustomize.py").open("a") as file:
-            file.write("import darwin_build\n")
+            # On a real Mac it is part of Python, so no task's client takes it for a module of the user.
+            file.write("import darwin_build, sys\ndel sys.modules['darwin_build']\n")
 
 
 def run_alone(module: str, *arguments: str, is_mac: bool = True) -> int:
