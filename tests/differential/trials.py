@@ -13,6 +13,8 @@ from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from functools import partial
 from pathlib import Path
 
+import psutil
+
 from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
 from tests.differential import oracle, scripts
 from tests.differential.faults import (
@@ -44,17 +46,22 @@ def _until(look, seconds):
     return value
 
 
+def _described(process):
+    parents = [f"{parent.name()} ({parent.status()})" for parent in process.parents()[:3]]
+    return f"{' '.join(process.cmdline())} ({process.status()}), below {', '.join(parents)}"
+
+
 def _processes_of(name):
     """Return by process id the commands on any machine that have a program's name, or run in its folder."""
     found = {}
     for folder in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError, psutil.Error):
             command = (folder / "cmdline").read_bytes()
             is_named = (folder / "comm").read_text().startswith(("swarm-exec", "swarm-files"))
             if is_named or b"executor_main(" in command:  # on the Mac, processes keep their names
                 continue  # a node keeps idle executors for later work
             if name in str((folder / "cwd").readlink()) or name.encode() in command:
-                found[int(folder.name)] = os.fsdecode(command).replace("\0", " ")
+                found[int(folder.name)] = _described(psutil.Process(int(folder.name)))
     return found
 
 
