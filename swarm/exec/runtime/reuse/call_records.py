@@ -28,7 +28,7 @@ from swarm.exec.runtime.current import OwnWork, current
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.listing_order import look_for_module
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
-from swarm.exec.runtime.reuse.client_data import needs_client
+from swarm.exec.runtime.reuse.client_data import first_unsent
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.recording import record_of
 from swarm.exec.runtime.reuse.script_environment import package_version
@@ -198,8 +198,8 @@ class CallRecords:
         own = own._replace(uses_network=own.uses_network or effect == USES_NETWORK)
         installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
-        if not own.obstacle and needs_client(self._tree, self.seen.missed):
-            own = own._replace(obstacle="they use a path outside their folder that your computer may have")
+        if not own.obstacle and (unsent := first_unsent(self._tree, self.seen.missed)):
+            own = own._replace(obstacle=f"they look for {unsent!r} outside their folder, which you may have")
         # With added folders, the client's home lies in the task's tree.
         meant = [portable_name(header.layout.top + name) for name in self.seen.missed if name[0] != "/"]
         node_files += [NodeFile(name, "", "") for name in meant if name.startswith(HIDDEN)]

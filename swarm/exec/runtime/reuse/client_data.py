@@ -9,12 +9,12 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.folders.task_tree import TaskTree
 
 
-def needs_client(tree: TaskTree, missed: Iterable[str]) -> bool:
-    """Return whether a task has missed data that was not sent, given its folder and `Observations.missed`."""
+def first_unsent(tree: TaskTree, missed: Iterable[str]) -> str:
+    """Return data that a task has missed and was not sent, else ""; `missed` is of its `Observations`."""
     header = tree.header
-    for path in missed:
+    for path in sorted(missed):
         name = path.removeprefix(f"{tree.home}/")  # where ``..`` leads
         is_unsent = name != path if path[0] == "/" else not (header.roots and header.layout.covers(path))
         if is_unsent and "/." not in f"/{name}" and not name.endswith(".py"):
-            return True
-    return False
+            return name
+    return ""
