@@ -38,7 +38,10 @@ _GRAPHS: Final = (
     *_WORKSPACES,
     "importlib.metadata",
     "swarm.exec.runtime.packages.import_hook",
+    "swarm.exec.runtime.packages.recipe",
+    "swarm.exec.runtime.packages.virtual",
     "swarm.exec.runtime.steps.stacked_steps",
+    "swarm.exec.runtime.watcher.node_layers",
     "swarm.packages.active",
     "swarm.workspace.steps.overlay",
 )
