@@ -25,7 +25,7 @@ sys.path.insert(0, str(ROOT))  # the faults go into the sources, and not into wh
 from sims.planted.bugs import Bug, load_bugs, plant  # noqa: E402 - from there
 
 TABLE = ROOT / "tools/faults.toml"
-GATE_SHARE_MIN = 0.8
+GATE_SHARE_MIN = 0.85
 REGULAR = "not (bench or soak)"
 IN_GATE = "gate or smoke or not (netns or e2e or simulation or slow)"
 """With `REGULAR`, what `make test` and `make gate` select."""
