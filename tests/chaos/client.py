@@ -220,7 +220,9 @@ class Client:
             give_up = time.monotonic() + CALL_TIMEOUT_S
             while True:
                 try:
-                    self._mesh = swarm.connect(self._draw.choice(self._addresses), name=self._name)
+                    # A workspace would tie each job to its session, and make its bytes differ.
+                    address = self._draw.choice(self._addresses)
+                    self._mesh = swarm.connect(address, name=self._name, workspace=False)
                     break
                 except SwarmError:
                     if time.monotonic() > give_up:

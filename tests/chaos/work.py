@@ -13,6 +13,7 @@ from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh import Mesh
 from swarm.client.specs.options import make_options
 from swarm.core.ids import JOB_ID_SIZE
+from swarm.wire.job_part import DIGEST_KEY
 
 SHAPES: Final = {"bag": 4, "chain": 3, "large": 2, "given": 1, "failing": 1, "slow": 2}
 """Shapes of jobs and how often each is drawn; slow ones are there to be cancelled and to be in the way."""
@@ -58,7 +59,7 @@ class Work:
     def build(self, mesh: Mesh) -> tuple[ClientJob, Future[Any]]:
         """Return the job for a session and the future of its answer; the same bytes every time."""
         meta = new_job(mesh, f"{self.shape} {self._base}", is_session=False).meta
-        del meta["submitted_at"]
+        del meta["submitted_at"], meta[DIGEST_KEY]  # as `name_work` does
         job = ClientJob(self.job, meta, mesh)
         future = self._add(job)
         job.is_complete = True

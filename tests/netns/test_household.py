@@ -47,7 +47,7 @@ os.environ["SWARM_SEND_PACKAGES"] = "0"
 def look():
     found = [os.path.exists(path) for path in {[str(house.work / "data.txt"), str(house.index)]}]
     return sys.version_info[1], os.getuid() == 0, *found, bool(importlib.util.find_spec("pan" + "das"))
-with swarm.connect() as mesh:
+with swarm.connect(workspace=False) as mesh:
     print(json.dumps([look(), *(mesh.submit(look, tags=[f"node=n{{n}}"]).result() for n in (0, 1))]))
 """
     assert json.loads(house.run(look)) == [[14, *[True] * 4], [11, *[False] * 4], [13, *[False] * 4]]
@@ -217,4 +217,4 @@ with run_kernel(startup_timeout=200) as kernel:
     for cell in {cells!r}:
         assert kernel.execute_interactive(cell)["content"]["status"] == "ok"
 """
-    assert either.run(program).splitlines()[-1] == "[3, 5] [3, 5]"
+    assert either.run(program).endswith("[3, 5] [3, 5]")  # a slow run displays its progress first

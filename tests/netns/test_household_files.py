@@ -79,7 +79,7 @@ def test_as_file_sends_a_path(house):
         import gzip, os, pathlib, swarm
         def look(file, folder):
             return file.suffixes, gzip.open(file).read(), len(os.listdir(folder)), type(open) is type(len)
-        with swarm.connect() as mesh:
+        with swarm.connect(workspace=False) as mesh:
             files = [swarm.as_file(pathlib.Path(name)) for name in ("data/b.csv.gz", "data")]
             print(*mesh.submit(look, *files).result())
             print(mesh.submit(open, "data/a").exception())

@@ -12,7 +12,7 @@ from tests.netns.boards import Boards, needs_boards
 pytestmark = [needs_boards(), pytest.mark.slow]
 
 WHOLE = """
-with swarm.connect() as mesh:
+with swarm.connect(workspace=False) as mesh:
     made = mesh.submit(bytes, 10**6, tags=["node=n1"])
     print(mesh.submit(len, made, tags=["node=n2"]).result())
 """
