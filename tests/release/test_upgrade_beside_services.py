@@ -56,7 +56,7 @@ def test_a_graph_with_files_a_service_and_a_schedule_outlast_an_upgrade(host, tm
     serve = f"while sleep 0.2; do touch {gates}/served; done"
     swarm(old, "service", "run", "web", "--", "sh", "-c", serve)
     swarm(old, "cron", "add", "often", "* * * * * *", "--", "touch", f"{gates}/scheduled")
-    job = swarm(old, "submit", "--detach", "dag.py", "--", str(STEP_COUNT), str(gates)).strip()
+    job = swarm(old, "submit", "--detach", "--workspace", "dag.py", "--", str(STEP_COUNT), str(gates)).strip()
     for number, node in enumerate(host.nodes, 1):
         (gates / f"open-{number - 1}").touch()
         wait_for((gates / f"began-{number}").exists, 90, f"step {number}")
