@@ -38,6 +38,8 @@ _SETTINGS: Final = (".json", ".toml", ".yaml", ".yml", ".ini", ".cfg")
 _SETTINGS_BYTES_MAX: Final = 16 * 1024
 _KEY_OR_BRACKET: Final = r'(?m)(^\s*[\w.-]+|"[^"\n]*")\s*[:=]|^\[[\w.]+\]|(?<=\s)\[|\]\s*$'
 _SYSTEM: Final = re.compile(r"/(bin|dev|etc|lib\w*|opt|proc|run|sbin|sys|usr|var)(/|$)|/[^/]*$")
+_ON_NODE: Final = re.compile(r"^/.*?/scratch/[^/]+/[^/]+/")
+"""The folder of a task."""
 _PYTHON: Final = re.compile(r"python[\d.]*|gunicorn|uvicorn")
 _COMPANIONS: Final = (".data", "_data", "-wal")
 """Endings of files that are read with the one whose name they extend: ONNX's weights, SQLite's log."""
@@ -146,6 +148,10 @@ class Selection:
         variables = {**given.get("env_vars", {}), SELECTION_VARIABLE: "1"}
         return {**given, "working_dir": self, "env_vars": variables} if self.files else given
 
+    def may_replace(self, name: str) -> bool:
+        """Return whether the nodes get a file, so that a result may replace it."""
+        return name in self.files
+
     def versions(self) -> dict[Path, Version | None]:
         """Return the present state of the files, so that a later edit is not overwritten."""
         return {path: version_at(path) for path in self.files.values()}
@@ -179,6 +185,20 @@ class Selection:
                 cure = f"nodes use their own; {cure_outside(names[0]) or _WORK_ABOVE}"
             lines.append(f"not sending {listed(names)} ({reason}); {cure}")
         return lines
+
+    def hint(self, error: str) -> str:
+        """Return the cure if the text of an error names a file that is here and was not sent, else ""."""
+        for line in reversed(error.splitlines()):
+            if re.search(
+                r"(?i)no.such.file|not.?found|not exist|n't exist|(not|n't|to) open|no module", line
+            ):
+                for word in [*re.findall(r"""['"]([^'"]+)['"]""", line), *re.findall(r"""[^\s:'"]+""", line)]:
+                    word = _ON_NODE.sub("", word)  # noqa: PLW2901 - the rest is the path here
+                    for name in [posixpath.normpath(word), *[f"{word}.py"] * ("No module" in line)]:
+                        is_sent = name == "." or name in self.files or not self._is_wanted(name)
+                        if _is_below(name) and not is_sent and os.path.lexists(name):
+                            return f"{name!r} is on this computer but was not sent; add {self._option(name)}"
+        return ""
 
     def _option(self, name: str) -> str:
         there = next(filter(os.path.lexists, [name, *_parents(name), "."]))

@@ -28,7 +28,7 @@ def test_the_cpu_time_of_commands_is_told_apart_from_their_waiting(host, tmp_pat
         assert usage["alone"][1] <= commands.scale * commands.run_s + 0.001
         return commands
 
-    asleep, node = measured("asleep", "sleep 1"), NodeCpu(mine.home.root)
+    asleep, node = measured("asleep", "sleep 1"), NodeCpu(mine.home.root, with_tasks=True)
     assert asleep.waited_s > asleep.cpu_s
     busy = measured("busy", BURN)
     assert busy.cpu_s >= 0.25

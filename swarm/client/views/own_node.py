@@ -15,17 +15,17 @@ from swarm.home.directory import Home, default_home, running_pid
 class NodeCpu:
     """The CPU time of the node that runs in a home directory, from now on. It is known only on Linux.
 
-    Its executors and their commands count too.
-
     Args:
         home: None for the default one.
+        with_tasks: count its executors and their commands too.
     """
 
-    def __init__(self, home: Path | None = None) -> None:
+    def __init__(self, home: Path | None = None, with_tasks: bool = False) -> None:
         try:
             self._pid = running_pid(Home(home or default_home())) if can_measure() else None
         except ConfigError:  # a user without a home directory has no node
             self._pid = None
+        self._with_tasks = with_tasks
         self._began_s = self._total_s()
 
     def seconds(self) -> float:
@@ -35,7 +35,7 @@ class NodeCpu:
     def _total_s(self) -> float:
         if self._pid is None:
             return 0.0
-        return cpu_seconds(process_tree(self._pid))
+        return cpu_seconds(process_tree(self._pid) if self._with_tasks else [self._pid])
 
 
 @final
@@ -44,7 +44,7 @@ class Stopwatch:
 
     def __init__(self, home: Path | None) -> None:
         self._start_s = time.process_time()  # until now it has computed, mostly to import modules
-        self._began, self._node = time.monotonic(), NodeCpu(home)
+        self._began, self._node = time.monotonic(), NodeCpu(home, with_tasks=True)
 
     def wall_s(self) -> float:
         """Return the seconds since the process began."""

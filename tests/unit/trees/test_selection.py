@@ -157,10 +157,12 @@ def test_the_scripts_that_a_command_runs_are_known(words, is_run):
     assert selection.scripts == ({Path("app.py").absolute()} if is_run else set())
 
 
-def test_a_model_brings_its_weights():
+def test_a_model_brings_its_weights_and_a_missed_file_is_named():
     Path("a.txt.data").touch()
     selection = select("load('a.txt')")
     assert files(selection) == "a.txt a.txt.data"
+    error = "No such file: '/node/scratch/7-6/job.2.9/sales/notes'"
+    assert selection.hint(error).endswith("--with sales/notes")
 
 
 def test_an_output_folder_arrives_empty_and_a_cache_whole():
@@ -181,6 +183,7 @@ def test_what_is_withheld_is_named_and_can_be_asked_for():
     inside = [f"sales/{name}" for name in ("notes", "far", "secret", "loop", "pipe")]
     assert set(selection.withheld) == {".env", "out", "../far", *inside}
     assert all(name in "".join(selection.report()) for name in selection.withheld)
+    assert selection.hint("cat: .env: No such file or directory").endswith("--with .env")
     asked = Selection()
     asked.add(Path(".env"))
     asked.add(Path("out"))
