@@ -313,6 +313,25 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         assert house.sh("cat 2.txt")[0] == "1 2 3 4 5 6\n"
 
 
+def test_items_that_the_mesh_makes_avoid_a_mac_even_if_it_wakes_up_late():
+    steps = [
+        {"id": "list", "command": "sleep $WAIT; touch $(seq -f %g.in 8)"},
+        {"id": "use", "needs": ["list"], "for_files": "*.in", "command": "sleep 0.5; touch {.}.out"},
+    ]
+    with Household(pythons=("3.11",), packages=(), has_mac=True) as house:
+        house.start()
+        house.write("flow.json", json.dumps({"tasks": steps}))
+        house.sh("swarm submit --env WAIT=0 flow.json; rm *.in *.out")
+        assert house[-1].tasks_done() == 0
+        house[-1].kill()
+        wait_for(lambda: house[0].node.ask("status")["members"]["dead"] == 1, 90)
+        job = house.sh("swarm submit --detach --env WAIT=15 flow.json")[0].split()[-1]
+        house[-1].restart()
+        house.sh(f"swarm attach {job}")
+        assert len(list(house.work.glob("*.out"))) == 8
+        assert house[-1].tasks_done() == 0
+
+
 def test_a_changed_module_reruns_only_the_tasks_that_import_it(house):
     house.write("tuning.py", "RATE = 1")
     house.write("graph.py", TUNED)

@@ -19,6 +19,7 @@ from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import short
 from swarm.core.machines import CPU_TAG, TRACES_TAG, machine_tags
 from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
+from swarm.wire.fan_outs import IN_TURNS_TAG, TEMPLATE_TAG
 
 if TYPE_CHECKING:
     from swarm.client.connection.engine import Engine
@@ -83,10 +84,11 @@ def avoid_untraced_helpers(job: ClientJob) -> None:
     """Do that for programs in a workspace, unless this computer cannot trace either.
 
     Without a tracer they would see the folder at another path, and nothing would show what they lack.
+    Such a node may also wake up after the job has begun.
     """
     if (engine := job.engine) is not None:
         untraced = {peer.node for peer in engine.session.peers if peer.is_untraced}
-        if untraced and untraced.isdisjoint(engine.local_nodes()):
+        if untraced.isdisjoint(engine.local_nodes()):
             restrict_nodes(job, ON_TRACING_NODES)
 
 
@@ -129,6 +131,7 @@ def _meets(machine: Mapping[str, Any], options: TaskOptions) -> bool:
     """Return whether such a row has all that some options demand."""
     features = [CPU_TAG + feature for feature in machine.get("cpu_features", ())]
     tags = {*(machine["tags"] or ()), *machine_tags(dict(machine)), *features}
+    tags |= {TEMPLATE_TAG, IN_TURNS_TAG}  # the items of a fan-out do not have those of their template
     python = machine["python"] or ""
     return (
         options.cpus <= machine["slots"]
