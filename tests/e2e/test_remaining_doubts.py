@@ -85,6 +85,15 @@ def test_only_the_files_of_doubtful_tasks_are_kept(laptop):
     assert now == {"replaced": "new\n", "appended": "old\nnew\n"}
 
 
+@pytest.mark.gate
+@pytest.mark.usefixtures("only_here")
+def test_a_step_that_leaves_a_file_on_its_node_fails(laptop, tmp_path_factory):
+    left = tmp_path_factory.mktemp("elsewhere") / "left"
+    write({"flow.json": json.dumps({"tasks": [{"id": "write", "command": f"echo > {left}"}]})})
+    assert f"writes '{left}' outside the workspace" in laptop.run("submit", "flow.json", code=1)[1]
+    laptop.run("submit", "--unchecked", "flow.json")
+
+
 def test_a_pipeline_that_lacks_a_program_after_an_effect_fails_and_is_not_repeated(laptop, tmp_path):
     line = f"nowhere | sh -c 'echo once >> {tmp_path}/log' | cat"
     laptop.run("map", "--range", "1-1", "--", "sh", "-c", line, "{}", code=1)

@@ -50,6 +50,7 @@ def url(tmp_path_factory):
         server.shutdown()
 
 
+@pytest.mark.gate
 def test_the_option_forbids_reuse_or_allows_it_despite_the_network(project, url, tmp_path):
     body = f"""
         def litter(url):
