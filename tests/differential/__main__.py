@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import itertools
 import random
-import re
 import signal
 import sys
 import time
@@ -104,7 +103,7 @@ def print_reruns(trials):
     )
     for trial in wasteful:
         print(f"  tasks {trial.reruns}: {trial.program}")
-        for line in re.findall(r"reused \d+ of .*", trial.ran.errors):
+        for line in trial.causes:
             print(f"    {line}")
 
 

@@ -21,6 +21,7 @@ WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE, INVALID = OUTCOMES = (
     "failing without swarm",
 )
 _RESULTS_FOLDER = re.compile(r"/swarm-[a-z2-7]+(-failed|-partial)(/|$)")
+_ANNOUNCED_BACKUPS = re.compile(r"are kept in (swarm-[a-z2-7]+)/originals")
 
 
 class Run(NamedTuple):
@@ -51,7 +52,19 @@ def _lines(program, output):
     return sorted(lines, key=lambda line: line if line.startswith(b"call ") else b"")
 
 
-def _differences(program, local, ran):
+def _backups(program, before, ran):
+    """Return the paths of the originals that swarm says it has kept, where it could not repeat the work."""
+    folders = [] if program.is_checked else _ANNOUNCED_BACKUPS.findall(ran.errors)
+    originals = {content for _, content in before.values()}
+    return {
+        name
+        for name, (mode, content) in ran.files.items()
+        for folder in folders
+        if f"/{folder}/" in f"{name}/" and (mode[0] == "d" or content in originals)
+    }
+
+
+def _differences(program, before, local, ran):
     found = [f"exit code {ran.code}, not {local.code}"] * (ran.code != local.code)
     wanted, got = _lines(program, local.output), _lines(program, ran.output)
     if program.command == "make" and program.fault == CTRL_C:  # the second make skips what the first has made
@@ -63,6 +76,8 @@ def _differences(program, local, ran):
         for one, other in odd[:1]
     ]
     own = {name: state for name, state in ran.files.items() if not _RESULTS_FOLDER.search(name)}
+    for name in _backups(program, before, ran):
+        del own[name]
     return found + changes(local.files, own)
 
 
@@ -93,7 +108,7 @@ def has_used_nodes(program, ran):
 def judge(program, before, local, ran, harms):
     """Return the outcome and its reasons, given the files before the run and the harm done beside it."""
     harms = [*harms, *["it hangs"] * (ran.code is None)]
-    if differences := _differences(program, local, ran):
+    if differences := _differences(program, before, local, ran):
         harms += _losses(before, local, ran)
     if harms:
         return WRONG, harms + differences

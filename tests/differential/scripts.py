@@ -349,6 +349,12 @@ def runs_in(errors, lags_s):
     return {task: sorted(found, key=lambda run: run.ended) for task, found in sorted(runs.items())}
 
 
+def without_runs_on(node, runs):
+    """Return those of `runs_in` that other nodes have made."""
+    others = {task: [run for run in found if run.node != node] for task, found in runs.items()}
+    return {task: found for task, found in others.items() if found}
+
+
 def repeated_without_cause(program, runs, strikes, edited_at):
     """Return the tasks that began again although they had finished.
 

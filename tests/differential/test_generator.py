@@ -23,6 +23,10 @@ from tests.differential.source import is_shell, source_of
 BEFORE = {"job/data/convert/1.txt": ("-rw-r--r--", b"original")}
 RESULT = "job/results/convert/1.out"
 LOCAL = Run(0, b"call 1\ncall 2\nfirst\nsecond\n", "", {RESULT: ("-rw-r--r--", b"converted")})
+KEPT = {
+    "errors": "your files are kept in swarm-a/originals",
+    "files": LOCAL.files | {"job/swarm-a/originals/1.txt": ("-rw-r--r--", b"original")},
+}
 
 
 def test_seeds_give_valid_programs_that_their_lines_repeat():
@@ -76,6 +80,10 @@ def test_simplifying_ends_at_the_step_that_matters():
         ("submit convert", {"files": BEFORE}, OUTSIDE),
         ("submit convert", {"files": {}}, WRONG),
         ("submit convert", {"code": None}, WRONG),
+        ("submit truncate", KEPT, WITH_NODES),
+        ("submit truncate", KEPT | {"errors": ""}, WRONG),
+        ("submit truncate", KEPT | {"files": LOCAL.files | {"job/swarm-a/originals/1": ("-", b"")}}, WRONG),
+        ("python truncate", KEPT, WRONG),
     ],
 )
 def test_the_oracle(line, changed, outcome):

@@ -9,12 +9,14 @@ import re
 import signal
 import subprocess
 import time
+from collections import defaultdict
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from functools import partial
 from pathlib import Path
 
 import psutil
 
+from swarm.client.views.job_model import JobModel
 from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
 from tests.differential import oracle, scripts
 from tests.differential.faults import (
@@ -28,7 +30,7 @@ from tests.differential.faults import (
     strike,
 )
 from tests.differential.files import Files, move_in
-from tests.differential.parts import SECRET_VARIABLE
+from tests.differential.parts import PARTS, SECRET_VARIABLE
 from tests.differential.programs import GROUP
 from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
 from tests.mesh_processes import wait_for
@@ -74,6 +76,7 @@ class Trial:
         strikes: the faults that it has met.
         nodes: the names of those whose work was accepted, if its run was right.
         reruns: the `scripts.unaffected_reruns` of an edited graph that has met no fault, else None.
+        causes: if it has any, why swarm says that the tasks of its graphs were not reused.
     """
 
     def __init__(self, house, program):
@@ -82,6 +85,7 @@ class Trial:
         self._job = self._errors = ""
         self.strikes, self._edited_at, self.nodes = [], 0.0, set()
         self.reruns = None
+        self.causes = []
         self._began = time.monotonic()
         self.files.reset()
         self._before = self.files.states()
@@ -245,15 +249,28 @@ class Trial:
         if self._command.builds_tasks:
             lags_s = {board.name: board.host.identity.lag_s for board in self._house}
             runs = scripts.runs_in(self.ran.errors, lags_s)
+            if any(PARTS[step.part].lacks for step in self.program.steps):
+                runs = scripts.without_runs_on("mac", runs)  # it cannot fetch files of `~`, so those fail
             if self.ran.code == 0 and not runs:
                 harms.append("the standard error of its tasks has not arrived")
             if self.program.lacks() and "ended without that data" in self.ran.errors:
                 return harms  # results that were made without the laptop's data must not be reused
             if self._edited_at and scripts.STYLES[self.program.runner].is_graph and not self.strikes:
                 self.reruns = scripts.unaffected_reruns(self.program, runs, self._edited_at)
+                self.causes = self._causes_of_reruns() if self.reruns else []
             if repeated := scripts.repeated_without_cause(self.program, runs, self.strikes, self._edited_at):
                 harms.append(f"finished tasks ran again without cause: {repeated}")
         return harms
+
+    def _causes_of_reruns(self):
+        lines = []
+        for row in self._jobs():
+            model = JobModel(row["job"]).refresh(self._house.client.nodes[0].ask)
+            tasks = defaultdict(list)
+            for task, why in model.not_reused.items():
+                tasks[why].append(f"{model.tasks[task].name} #{task}")
+            lines += [f"{row['name']}: {', '.join(names)}: {why}" for why, names in tasks.items()]
+        return lines
 
     def _accepted_nodes(self):
         errors, laptop = self.ran.errors, self._house.client.nodes[0]
@@ -316,9 +333,10 @@ class Trial:
             self.files.source,
             self.files.pipeline.get(self._command.driver, ""),
             f"$ {self.line()}",
-            self.ran.errors[-2500:],
+            self.ran.errors[-12_000:],
             *[f"{struck}" for struck in self.strikes],
             *self.reasons,
+            *self.causes,
             f"Repeat it: {again}",
         ]
         return "\n".join(parts)
