@@ -167,8 +167,8 @@ class TaskObserver:
                 use |= _SOUGHT
             if use & _READ and before & (_CREATED | _UPDATED) == _CREATED:
                 use |= _READ_BACK
-            if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
-                use &= ~(_READ | _TESTED * bool(before & _CREATED))
+            if before & _EMPTIED and not self.is_full:  # it finds only what it has written
+                use &= ~(_READ | _TESTED)
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
             self.has_news |= self._is_partial or bool(
                 use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
@@ -279,7 +279,9 @@ def _use_of_existing(request: Request) -> int:
     if action not in (OPEN, RUN) or flags & _WITHOUT_CONTENT:
         return (_EMPTIED if request.source else _TESTED) | _REPLACED * (action == REMOVE)
     if flags & os.O_TRUNC:
-        return _REPLACED | _EMPTIED
+        # The open may fail and leave the content, and a link may come to lead elsewhere.
+        is_plain = os.access(request.path, os.W_OK) and not os.path.islink(request.path)
+        return _REPLACED | (_EMPTIED if is_plain else _TESTED)
     if flags & os.O_APPEND:
         return _READ * (flags & os.O_ACCMODE != os.O_WRONLY)
     return _READ | _REPLACED * bool(flags & os.O_ACCMODE)

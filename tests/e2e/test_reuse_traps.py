@@ -342,6 +342,27 @@ def test_a_file_that_the_graph_of_a_task_reads_and_then_replaces_is_an_input(pro
         assert project.run("submit", "--reuse", "dag.py").out == f"{text}!\n"
 
 
+def test_a_file_that_a_task_overwrites_and_then_tests_is_no_input(project):
+    body = """
+        add("write", lambda: (Path("b.txt").write_text("new"), os.path.getsize("b.txt")))
+        add("remove", lambda sizes: os.remove("b.txt") or sizes, after=["write"])
+    """
+    project.write({"dag.py": script(body), "b.txt": "stale"})
+    assert project.run("submit", "dag.py").out == "(3, 3)\n"
+    again = project.run("submit", "--reuse", "dag.py")
+    assert (again.out, runs(again)) == ("(3, 3)\n", []), again.err
+
+
+def test_a_link_through_which_a_task_writes_is_an_input(project):
+    project.write({"dag.py": script('add("write", lambda: Path("link").write_text("new"))')})
+    for name in ("first", "second"):
+        project.write({name: name})
+        (project.folder / "link").unlink(missing_ok=True)
+        (project.folder / "link").symlink_to(name)
+        project.run("submit", "--reuse", "dag.py")
+        assert (project.folder / name).read_text() == "new"
+
+
 BOTH_WAYS = """
     import dataclasses, helpers
     @dataclasses.dataclass
