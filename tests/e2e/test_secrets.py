@@ -152,6 +152,17 @@ with swarm.connect(workspace=False) as mesh:
     assert python(project, TASKS + source, **variables) == "24 [3, 24]\n"
 
 
+@pytest.mark.parametrize("start", [[], ["-m", "swarm", "submit"]])
+def test_a_secret_that_a_task_holds_is_named_and_not_shown(project, start):
+    source = "import os, swarm\nTOKEN = os.environ['SHOP_TOKEN']\n"
+    source += "with swarm.connect() as mesh: print(mesh.submit(lambda: len(TOKEN)).result())"
+    project.write({"job.py": source})
+    options = {"cwd": project.folder, "env": {**os.environ, "SHOP_TOKEN": "made-up-1"}, "text": True}
+    ran = subprocess.run([sys.executable, *start, "job.py"], capture_output=True, check=False, **options)
+    assert (ran.stdout, "made-up" in ran.stderr) == ("9\n", False), ran.stderr
+    assert ran.stderr.count("a task holds the value of SHOP_TOKEN") == 1
+
+
 def test_a_pool_keeps_the_secrets_that_no_call_names(project, monkeypatch):
     canaries = Canaries()
     monkeypatch.setenv("SHOP_TOKEN", canaries["SHOP_TOKEN"])

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.client.console.stderr import say
+from swarm.client.console.stderr import say, say_once
 from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, users_variables, word_for
 from swarm.client.specs.allowed_misses import allows_missing
 from swarm.client.specs.parts import Data
@@ -18,7 +18,13 @@ from swarm.client.specs.sent_code import sources_of
 from swarm.core.errors import ConfigError
 from swarm.core.ids import short
 from swarm.exec.ipc.environment import described
-from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter, parse_submitter, this_shell
+from swarm.exec.ipc.submitter import (
+    SUBMITTER_VARIABLE,
+    Submitter,
+    inherited_shell,
+    parse_submitter,
+    this_shell,
+)
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
 from swarm.exec.ipc.variables import NODE_ID_VARIABLE, NODE_VARIABLE
 from swarm.formats.secrets import looks_secret
@@ -69,6 +75,7 @@ class Settings:
         self._words: dict[str, bytes] = {}  # that stand for each variable
         self._named: set[str] = set()
         self.withheld: set[str] = set()
+        self._inherited_secrets = inherited_shell().secret_names
         self._seen: set[bytes] = set()
         self.unsent: list[str] = []
         self._secrets: dict[str, str] = {}
@@ -109,6 +116,10 @@ class Settings:
             text = b"\0".join([text, *script_texts(sorted(map(os.fsdecode, scripts)))])
         if text:
             self._search(text, environment, set())
+            for name in sorted(self.withheld.union(self._inherited_secrets)):
+                if _is_in(os.environ.get(name, ""), text):
+                    cure = "to keep it here, look it up inside the function"
+                    say_once(f"a task holds the value of {name}, so the nodes get that; {cure}")
         if not self._zone and not (is_utc() and self._is_mesh_utc()):
             self._zone = self._variables = zone_variables()
 
@@ -191,11 +202,10 @@ class Settings:
         if is_text and not looks_secret(name, value):
             return True
         is_given = name in self.given or (environment and name in described(environment).variables)
-        is_in_task = len(value) >= 8 and os.fsencode(value) in text
         is_news = not (is_given or name in self.withheld)
         if is_news:
             self.withheld.add(name)
-        if is_news and not is_in_task:
+        if is_news and not _is_in(value, text):
             why = (
                 f"it looks like a secret); to send it, {self.cure.format(name)}"
                 if is_text
@@ -215,6 +225,10 @@ def _is_portable(name: str) -> bool:
     if function_in(name):
         return True
     return name.isidentifier() and not re.fullmatch(f"{OF_THIS_COMPUTER}|{_OF_LOGIN_OR_HARDWARE}", name)
+
+
+def _is_in(secret: str, text: bytes) -> bool:
+    return len(secret) >= 8 and os.fsencode(secret) in text  # a shorter one turns up by chance
 
 
 def _is_code(value: Data) -> bool:
