@@ -297,6 +297,16 @@ def test_a_plain_class_of_a_module_counts_only_for_its_users(project):
     assert (again.out, runs(again)) == ("5\n", ["call", "make"]), again.err
 
 
+@pytest.mark.parametrize(("use", "wanted"), [("rate", []), ("__doc__", ["tax"])])
+def test_the_docstring_of_a_subclass_counts_only_if_it_is_read(project, use, wanted):
+    helpers = 'class Base:\n rate = 19\nclass Tax(Base):\n """One."""'
+    project.write({"dag.py": script(f"import helpers\nadd('tax', lambda: helpers.Tax.{use})")})
+    for text in (helpers, helpers.replace("One", "Two")):
+        project.write({"helpers.py": text})
+        ran = project.run("submit", "--reuse", "dag.py")
+    assert runs(ran) == wanted, ran.err
+
+
 def test_a_kept_file_counts_below_what_an_ancestor_has_appended(project):
     helpers = "import functools\n@functools.cache\ndef load(): return open('log').read()"
     body = """

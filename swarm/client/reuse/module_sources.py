@@ -79,6 +79,8 @@ def _sources_of(files: tuple[tuple[Path, bytes], ...], modules: tuple[str, ...],
     known = _WITHOUT_DOCSTRINGS | {name.partition(".")[0] for name in modules}
     is_whole = trees.pop(script, None) is not None and "IPython" not in sys.modules  # cells are in no file
     is_blind = is_whole and all(_ignores_docstrings(node, known) for node in nodes)
+    for tree in trees.values() if is_blind else ():
+        _drop_docstrings(tree)
     whole = ascii([(path.name, ast.unparse(tree)) for path, tree in trees.items()])
     return Sources(
         f"{_digest_of_skeletons(trees)}:{digest_of(whole.encode()).hex()}",
@@ -97,6 +99,13 @@ def _ignores_docstrings(node: ast.AST, known: frozenset[str]) -> bool:
         case _:
             word = mentioned_by(node)
             return "__doc__" not in word and word not in _TO_DOCSTRINGS
+
+
+def _drop_docstrings(tree: ast.Module) -> None:
+    """Remove those of the functions and classes."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            node.body = node.body[ast.get_docstring(node) is not None :]
 
 
 def _digest_of_skeletons(trees: dict[Path, ast.Module]) -> str:
