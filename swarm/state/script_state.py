@@ -10,7 +10,7 @@ from swarm.state.loggers import LoggerState
 from swarm.state.settings import Filter
 
 ARGUMENTS: Final = "*"
-"""Stands for the module of a generator among the arguments of a call."""
+"""Stands for the module of a generator among a call's arguments, or of the position of a changed input."""
 ENVIRON: Final = ("os", "environ")
 """Followed by a name, it is the `Variable` for one of the environment."""
 CURE_FOR_DRAWS: Final = (

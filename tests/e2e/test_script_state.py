@@ -281,7 +281,78 @@ def test_a_change_that_a_later_task_reads_fails_with_its_name(run, name, form):
     assert f"reads {name}" in ran.stderr, ran.stderr
 
 
-@pytest.mark.parametrize("name", MISSED | SAME_NUMBERS)
+CONTINUED = {
+    "'PAGE'": "PAGE = 0\ndef save():\n global PAGE\n PAGE += 1\n return PAGE\napart(save, save)",
+    "'SEEN'": "SEEN = set()\ndef new():\n if 1 not in SEEN: return SEEN.add(1) or 1\napart(new, new)",
+    "'LINES'": "LINES = []\napart(lambda: LINES.append(1), lambda: len(LINES))",
+}
+
+
+@pytest.mark.parametrize("name", CONTINUED)
+def test_a_change_that_an_unordered_task_goes_on_from_fails(run, name):
+    ran = run(CONTINUED[name], "graph")
+    assert (ran.returncode, f"reads {name}" in ran.stderr) == (1, True), ran.stderr
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("items", ["for_each=[1, 2]", ""])
+def test_the_items_of_a_fan_out_do_not_share_a_counter(run, items):
+    source = f"""
+    PAGE = 0
+    def number(_):
+        global PAGE
+        PAGE += 1
+        return PAGE
+    graph = networkx.DiGraph()
+    graph.add_node("number", task=number, {items})
+    if not {items!r}:
+        graph.add_node("items", task=lambda: [1, 2])
+        graph.add_edge("items", "number", each=True)
+    print(mesh.run_graph(graph).result())
+    """
+    ran = run(source, "graph")
+    assert (ran.returncode, "reads 'PAGE'" in ran.stderr) == (1, True), ran.stderr
+
+
+@pytest.mark.parametrize("form", ["graph", "detached"])
+def test_unordered_tasks_may_each_set_a_variable_for_themselves(run, form):
+    source = """
+    import numpy
+    CITY, OPTIONS, ROWS, ARRAY, CALLS, MEMO = "", {"city": ""}, [], numpy.zeros(2), 0, {}
+    def show(): return CITY, OPTIONS["city"], [*ROWS], int(ARRAY.sum())
+    def fit(city):
+        global CITY, CALLS
+        CITY = city
+        CALLS += 1
+        OPTIONS["city"] = city
+        ROWS.clear()
+        ROWS.append(city)
+        ARRAY[:] = len(city)
+        if city not in MEMO: MEMO[city] = city * 2
+        return show(), MEMO[city]
+    print(apart(lambda: fit("Rome"), lambda: fit("Paris")))
+    """
+    assert_as_local(run, source, form)
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize(("reader", "code"), [("make", 1), ("tidy", 0)])
+def test_a_change_to_an_input_fails_if_a_descendant_gets_that_input_too(run, reader, code):
+    source = f"""
+    graph = networkx.DiGraph()
+    graph.add_node("make", task=lambda: [3, 1, 2])
+    graph.add_node("tidy", task=lambda rows: rows.sort() or rows)
+    graph.add_node("first", task=lambda rows: rows[0])
+    graph.add_edges_from([("make", "tidy"), ("make", "first"), ("tidy", "first")], order_only=True)
+    graph.add_edges_from([("make", "tidy"), ({reader!r}, "first")], order_only=False)
+    print(mesh.run_graph(graph).result())
+    """
+    ran = run(source, "graph")
+    assert (ran.returncode, ran.stdout) == (code, "" if code else "1\n"), ran.stderr
+    assert ("'first' gets the same argument as 'tidy'" in ran.stderr) == bool(code)
+
+
+@pytest.mark.parametrize("name", MISSED | SAME_NUMBERS | CONTINUED)
 def test_a_detached_graph_fails_although_its_program_has_ended(run, name):
     leaving = """
 def chain(*functions, edges=True):
@@ -289,7 +360,7 @@ def chain(*functions, edges=True):
 apart = functools.partial(chain, edges=False)
 """
     helper = f"import random\nRNG = random.Random()\ndef draw(): return RNG.random()\n{SHARING}"
-    job = run(leaving + (MISSED | SAME_NUMBERS)[name], "graph", helper=helper).stdout.strip()
+    job = run(leaving + (MISSED | SAME_NUMBERS | CONTINUED)[name], "graph", helper=helper).stdout.strip()
     attach = (
         f"import subprocess; sys.exit(subprocess.call([sys.executable, '-m', 'swarm', 'attach', {job!r}]))"
     )

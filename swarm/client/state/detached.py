@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
@@ -39,9 +40,14 @@ def forbidden_uses(
     for caller in counts:
         unchanged, undrawn = {}, {}
         later = [other for other in counts if caller in earlier[other]]
+        beside = [other for other in counts if other not in earlier[caller]]
+        beside = [other for other in beside if other is not caller or counts[caller] > 1]
         for variable in _variables_of(caller):
             change = Change(variable, caller)
-            if reader := next(filter(change.is_missed_by, later), None):
+            readers = itertools.chain(
+                filter(change.is_missed_by, later), filter(change.is_continued_by, beside)
+            )
+            if reader := next(readers, None):
                 unchanged[variable] = why_missed(reader.function, caller.function, variable)
             if generators_in(value_of(variable, caller.function)):
                 if sum([count for other, count in counts.items() if change.is_missed_by(other)]) > 1:

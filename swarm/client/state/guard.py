@@ -14,7 +14,7 @@ import os
 import pickle
 import sys
 from collections import defaultdict, deque
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.state.readers import Caller, Change
@@ -77,6 +77,10 @@ class StateGuard:
         self._callers: dict[int, Caller] = {}  # by the `id` of the function
         self._changes: dict[Variable, tuple[Change, object, object]] = {}  # with changer and `_mark_of`
         self._searched = defaultdict[object, set[Hashable]](set)  # the nodes behind some changers
+        self._inputs: dict[
+            int, list[object]
+        ] = {}  # of each task by position, the results among its arguments
+        self._continuing: dict[tuple[Variable, int], list[int]] = {}  # see `_tasks_continuing`
         self._seeders: dict[tuple[str, int], int] = {}  # by module and task: an ancestor that has seeded it
 
     def order_by(self, graph: networkx.DiGraph[Any]) -> None:
@@ -101,6 +105,11 @@ class StateGuard:
         self._is_used = True
         self._runs.append(_Run(first, function, generators.generators_in(arguments) if arguments else []))
         self.last = None if arguments else function
+
+    def add_inputs(self, task: int, sources: Sequence[object]) -> None:
+        """Take the inputs among a task's arguments; a result is a tuple that begins with its task."""
+        if sources and self._graph is not None:
+            self._inputs[task] = [source if type(source) is tuple else None for source in sources]
 
     def forget(self, task_count: int) -> None:
         """Let go of the functions, which may hold large data: the first so many tasks have all ended."""
@@ -163,6 +172,8 @@ class StateGuard:
         return f"{other[2]!r} and {own[2]!r} draw the same numbers from {what}; {CURE_FOR_DRAWS}"
 
     def _take_change(self, task: int, run: _Run, variable: Variable, runs: list[_Run]) -> str:
+        if variable[0] == ARGUMENTS:
+            return self._take_changed_input(task, int(variable[1]))
         changer = run.function
         change = Change(variable, self._caller(changer))
         if self._graph is None:
@@ -171,12 +182,46 @@ class StateGuard:
             later = [other.first for other in others if other.first > task]
         else:
             kind = id(changer) if variable[0] == HELD else kind_of(changer)
+            if (variable, kind) not in self._continuing:
+                self._continuing[variable, kind] = self._tasks_continuing(change, runs)
             later = self._descendants(task, self._searched[variable, kind])
+            later += self._not_before(task, self._continuing[variable, kind])
         readers = {id(other.function): other.function for index in later if (other := _run_of(index, runs))}
         for reader in readers.values():
             if change.is_missed_by(self._caller(reader)):
                 return why_missed(reader, changer, variable)
         return ""
+
+    def _take_changed_input(self, task: int, position: int) -> str:
+        sources = self._inputs.get(task, [])
+        source = sources[position] if position < len(sources) else None
+        for later in self._descendants(task, set()) if source else ():
+            if source in self._inputs.get(later, ()):
+                return (
+                    f"{self._task_name(later)!r} gets the same argument as {self._task_name(task)!r}, which "
+                    "has changed it only in its own process; change a copy, or return it and pass it on"
+                )
+        return ""
+
+    def _tasks_continuing(self, change: Change, runs: list[_Run]) -> list[int]:
+        """Return the first task of each node whose function would go on from a change, in any order."""
+        functions = {id(run.function): run.function for run in runs}
+        chosen = {key for key, one in functions.items() if change.is_continued_by(self._caller(one))}
+        firsts = [self._fan_outs.get(node, [task])[0] for node, task in self._nodes.items()] if chosen else []
+        return [task for task in firsts if (run := _run_of(task, runs)) and id(run.function) in chosen]
+
+    def _not_before(self, task: int, others: list[int]) -> list[int]:
+        """Return those of some tasks that a local run may call after one; the items of its fan-out count."""
+        if not others or task not in self._node_of:
+            return []
+        import networkx  # the graph has loaded it
+
+        assert self._graph is not None, "a session has no edges"
+        node = self._node_of[task]
+        before = networkx.ancestors(self._graph, node) if node in self._graph else set()
+        if node not in self._fan_outs:
+            before.add(node)
+        return [other for other in others if self._node_of[other] not in before]
 
     def _caller(self, function: object) -> Caller:
         if self._graph is None and len(self._callers) > _SESSION_RUNS_MAX:

@@ -15,11 +15,12 @@ from swarm.state.global_uses import (
     own_modules,
     steps_of,
 )
-from swarm.state.global_watch import ATOMS, Variable
+from swarm.state.global_watch import ATOMS, CONTAINERS, Variable
 from swarm.state.script_state import ENVIRON
 from swarm.state.slots import HELD, held_by, value_of
 
 _ADDING: Final = ("append", "add", "extend")
+_RESETTING: Final = ("clear", "update")
 _LOOKUPS: Final = ("get", "setdefault")
 _OF_ANY_INSTANCE: Final = ("__init__", "__post_init__", "__repr__", "__eq__")
 """All code that has an instance reaches these, and seldom calls them."""
@@ -63,6 +64,30 @@ class Change:
         """
         if self._is_of_environment:
             return self._is_looked_up_by(reader)
+        uses = self._uses_by(reader)
+        if not any([_reads(function.__code__, name) for function, name in uses]):
+            return False
+        return not any(
+            [
+                _keeps(function.__code__, name, self._value)
+                for function, name in uses
+                if function in self._changer.functions or name in names_in(function.__code__).stored
+            ]
+        )
+
+    def is_continued_by(self, reader: Caller) -> bool:
+        """Return whether a function needs the change in any order, as one that numbers its calls does.
+
+        Unordered tasks often set a variable for themselves, or fit a library's model anew. Neither counts.
+        """
+        if self._is_of_environment or not (type(self._value) in ATOMS or isinstance(self._value, CONTAINERS)):
+            return False
+        names = {name for _, name in self._uses_by(reader)}
+        is_reset = any([_resets(function.__code__, name) for function in reader.functions for name in names])
+        return not is_reset and self.is_missed_by(reader)
+
+    def _uses_by(self, reader: Caller) -> set[tuple[FunctionType, str]]:
+        """Return the functions of a caller that use the variable, each with its name there."""
         uses = {
             (function, alias[2] or alias[1])
             for alias in self._aliases
@@ -73,16 +98,7 @@ class Change:
             names.add(self._name)
         if type(self._value) not in ATOMS:
             names |= {name for name, (_, value) in reader.held.items() if value is self._value}
-        uses |= {(function, name) for function in reader.functions for name in names}
-        if not any([_reads(function.__code__, name) for function, name in uses]):
-            return False
-        return not any(
-            [
-                _keeps(function.__code__, name, self._value)
-                for function, name in uses
-                if function in self._changer.functions or name in names_in(function.__code__).stored
-            ]
-        )
+        return uses | {(function, name) for function in reader.functions for name in names}
 
     def _is_looked_up_by(self, reader: Caller) -> bool:
         """Return whether one reads an entry of `os.environ` that the changer names, without setting it.
@@ -131,6 +147,14 @@ def _reads(code: CodeType, name: str) -> bool:
             sets_item = use.after.startswith("LOAD_") and use.last in ("COPY", "STORE_SUBSCR")
             count += not (sets_item or use.attribute in _ADDING)
     return count > 0 and not uses[0].step.startswith("STORE_")
+
+
+def _resets(code: CodeType, name: str) -> bool:
+    """Return whether the first thing that some code does with a variable is to set it, or a part of it."""
+    for use in _uses(code, name)[:1]:
+        sets_item = use.after.startswith("LOAD_") and use.last == "STORE_SUBSCR"
+        return use.step.startswith("STORE_") or sets_item or use.attribute in _RESETTING
+    return False
 
 
 def _keeps(code: CodeType, name: str, value: object) -> bool:

@@ -64,6 +64,9 @@ from swarm.wire.slices import slices_asked
 
 _KEYS_SHOWN_MAX: Final = 8
 _SURPLUS_MAX: Final = 10_000
+_WATCHED_CALLS: Final = 2
+_WATCHED_INPUTS: Final = 8
+"""Comparing an input takes up to two milliseconds, and a function that changes one mostly does so always."""
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
@@ -208,7 +211,9 @@ class PythonRunner:
         if is_of_user:
             is_flat = given is None or (not kwargs and ATOMS.issuperset(map(type, args)))
             has_generator = given and not is_flat and (given.inputs or may_have_generator(payload))
-            self._state.before_call(loaded, (args, kwargs) if has_generator else None)
+            self._state.before_call(
+                loaded, (args, kwargs) if has_generator else None, given.watched if given else None
+            )
         self._functions.before_call()
         try:
             result = loaded.call(*args, **kwargs)
@@ -320,15 +325,19 @@ class _Arguments:
         inputs: of the task.
         function: its globals and classes stay as they are, whatever an input has in them: the task that made
             it may have been sent while they had other values.
+
+    Attributes:
+        watched: some values of inputs by their positions, if the call is to be checked for changes to them.
     """
 
-    __slots__ = ("_folder", "_function", "files", "inputs", "namespaces")
+    __slots__ = ("_folder", "_function", "files", "inputs", "namespaces", "watched")
 
     def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
         self.inputs = inputs
         self._function = function
         self.namespaces = Namespaces(function.namespaces)
         self.files: InputFiles | None = None
+        self.watched: dict[int, object] | None = None
         self._folder: contextlib.ExitStack | None = None
 
     def close(self) -> None:
@@ -338,6 +347,8 @@ class _Arguments:
 
     def load_all(self, payload: bytes, is_of_user: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return (args, kwargs); raises whatever their unpickling raises."""
+        if is_of_user and self._function.call_count < _WATCHED_CALLS:
+            self.watched = {}
         token = AS_ARGUMENT.set(is_of_user)
         try:
             with self.namespaces:
@@ -357,7 +368,10 @@ class _Arguments:
                 return part_of(self._function.parts, which)
             given = self.inputs[which]
             small = given.encoding == ENCODING_PICKLE and given.data  # a task may have thousands of these
-            return pickle.loads(small) if small else given.load()
+            value = pickle.loads(small) if small else given.load()
+            if self.watched is not None and len(self.watched) < _WATCHED_INPUTS:
+                self.watched[which] = value
+            return value
         if len(which) == 3:
             return GroupValues(self.inputs[which[0] : which[0] + which[1]], self._load_member)
         index, is_writable = which

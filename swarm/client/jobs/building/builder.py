@@ -426,6 +426,7 @@ class JobBuilder:
         )
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
+        given: Sequence[object] = ()  # the inputs that are arguments
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
@@ -445,6 +446,7 @@ class JobBuilder:
                 READS.reset(token)
             options = with_reads(options, reads) if reads else options
             data, python = (data, python) if sharing is None else sharing.snapshot[:2]
+            given = inputs.sources.copy()
             for need in needs:
                 inputs.add(need)
             if python or in_args:
@@ -456,6 +458,7 @@ class JobBuilder:
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
         self._follow_state(function, state, (args, kwargs) if may_have_generator(payload) else None)
         future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
+        self.guard.add_inputs(future.task, given)
         self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
         return future
 

@@ -38,6 +38,22 @@ _FIRST_CALLS_S: Final = 0.5
 
 
 @final
+class _WatchedInputs:
+    """Some values of one call by their positions, given the names of the program's modules."""
+
+    def __init__(self, values: dict[int, object], own: set[str]) -> None:
+        self._values = values
+        self._own = own
+        self._before = {position: fingerprint(value, own) for position, value in values.items()}
+
+    def take_changed(self) -> list[Variable]:
+        """Return those that the call has changed, and let go of all, since they may be large."""
+        after = {position: fingerprint(value, self._own) for position, value in self._values.items()}
+        self._values.clear()
+        return [(ARGUMENTS, str(at), "") for at, mark in after.items() if mark != self._before[at]]
+
+
+@final
 class TaskState:
     """That of one executor.
 
@@ -62,6 +78,7 @@ class TaskState:
         self._before: dict[Variable, int] = {}
         self._homes: set[str] = set()  # the modules that `_before` covers
         self._process: ProcessChanges | None = None  # during one of the first calls of a function
+        self._inputs: _WatchedInputs | None = None
         self._due_at = 0.0
         LATE_MODULES.on_import = self._on_import
 
@@ -117,8 +134,13 @@ class TaskState:
             apply_filters(state.filters, ChainMap[str, Any](modules, sys.modules))
             self._own_filters |= set(warnings.filters) - before
 
-    def before_call(self, loaded: LoadedFunction, arguments: object) -> None:
-        """Come when all is loaded; `arguments` is None if no generator can be among them."""
+    def before_call(
+        self, loaded: LoadedFunction, arguments: object, inputs: dict[int, object] | None
+    ) -> None:
+        """Come when all is loaded; `arguments` is None if no generator can be among them.
+
+        `inputs` has the values to watch by their positions, and is emptied after the call.
+        """
         self._restart_shared()
         if loaded.generators is None:
             loaded.generators = self._generators_of(loaded)
@@ -130,6 +152,9 @@ class TaskState:
                     generators.restart(generator, start := generators.state_of(generator))
                     self.drawn.append((place, generator, start))
         self._loaded = None
+        self._inputs = None
+        if inputs and self._state.is_attended:
+            self._inputs = _WatchedInputs(inputs, self._names_of_modules(loaded))
         loaded.call_count += 1
         self._process = ProcessChanges() if loaded.call_count <= _FIRST_CALLS else None
         if loaded.has_variables:
@@ -143,7 +168,7 @@ class TaskState:
         """Report what the call has changed or drawn; raises AttemptFailed if nobody could judge that."""
         if not (self._loaded or self._process or self.drawn or self._state.seeds):
             return
-        report = Report([], {}, [], [])
+        report = Report(self._inputs.take_changed() if self._inputs else [], {}, [], [])
         if self._process is not None:
             self._process.add_to(report)
             self._process = None
@@ -199,6 +224,9 @@ class TaskState:
     def _modules_of(self, loaded: LoadedFunction) -> list[ModuleType]:
         return [*loaded.namespaces.modules.values(), *self._functions.project_modules()]
 
+    def _names_of_modules(self, loaded: LoadedFunction) -> set[str]:
+        return {module.__name__ for module in self._modules_of(loaded)} | {"__main__"}
+
     def _generators_of(self, loaded: LoadedFunction) -> dict[tuple[Variable, int], Any]:
         return {
             (variable, position): generator
@@ -208,9 +236,8 @@ class TaskState:
 
     def _fingerprints(self, loaded: LoadedFunction) -> dict[Variable, int]:
         began_s = time.thread_time()
-        modules = self._modules_of(loaded)
-        own = {module.__name__ for module in modules} | {"__main__"}
-        slots = slots_of(loaded.function, modules)
+        own = self._names_of_modules(loaded)
+        slots = slots_of(loaded.function, self._modules_of(loaded))
         found = {variable: fingerprint(value, own) for variable, value in slots.items()}
         self._due_at = (
             max(self._due_at, time.monotonic() - 1.0) + (time.thread_time() - began_s) / _WATCH_SHARE
