@@ -22,6 +22,8 @@ CLAIMED: Final = 3
 """There was no such file, and the task would not have replaced one: it is a lock, or a database."""
 UPDATED: Final = 4
 """As `REPLACED`, by a call that has read the file first."""
+UNOBSERVED: Final = 5
+"""It is new or has grown, on a node that cannot tell whether the task has opened it to append."""
 
 UNRELOCATED: Final = (
     "a node's path of the folder, a link that leads outside, a pipe or a socket; "
@@ -67,6 +69,16 @@ class Original(NamedTuple):
 
 NEW_MODE: Final = Original(b"", 0)
 """The original of a folder whose mode the task has changed. Other folders that exist keep theirs."""
+UNOBSERVED_NEW: Final = Original(b"", 0, UNOBSERVED)
+
+
+def as_overwritten(originals: Mapping[str, Original]) -> dict[str, Original]:
+    """Return those that a task would have if it had written its `UNOBSERVED` files from scratch."""
+    return {
+        name: one._replace(change=REPLACED) if one.change == UNOBSERVED else one
+        for name, one in originals.items()
+        if one != UNOBSERVED_NEW
+    }
 
 
 def digest_and_size(file: IO[bytes], size_max: int = 1 << 62) -> tuple[bytes, int]:

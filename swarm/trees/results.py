@@ -14,7 +14,16 @@ from swarm.trees.attributes import inherit_attributes
 from swarm.trees.changes import Version, has_changed_since, version_at, version_of
 from swarm.trees.hard_links import try_link
 from swarm.trees.headers import HEAD_BYTES, repeated_header
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, REPLACED, Original
+from swarm.trees.originals import (
+    APPENDED,
+    CLAIMED,
+    DELETED,
+    NEW_MODE,
+    REPLACED,
+    UNOBSERVED,
+    Original,
+    as_overwritten,
+)
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
@@ -29,10 +38,11 @@ class Turn(NamedTuple):
 
 
 class _Written(NamedTuple):
-    """A file that a task has written without regard to its earlier content."""
+    """A file that a task has written without regard to its earlier content, unless it `may_append`."""
 
     turn: Turn
     version: Version | None
+    may_append: bool
 
 
 @final
@@ -109,9 +119,10 @@ class ResultWriter:
                 and deletions are left out.
             ValueError: a link leads out of the folder; nothing has changed.
         """
-        entries, originals, saved = staged.entries(), staged.originals, list[Path]()
+        entries, originals, saved = staged.entries(), as_overwritten(staged.originals), list[Path]()
         entries = self._without_spare_caches(entries, originals, is_forced)
         deleted = {name: one for name, one in originals.items() if deletes and one.change == DELETED}
+        unobserved = {name for name, one in staged.originals.items() if one.change == UNOBSERVED}
         errors: list[OSError] = []
         self._keep = keep
 
@@ -124,7 +135,7 @@ class ResultWriter:
                     )
                 else:
                     put = partial(self._put, entry, label, key, originals.get(name), is_forced(name))
-                    saved.append(self._in_turn(entry, originals.get(name), turn, put))
+                    saved.append(self._in_turn(entry, originals.get(name), turn, put, name in unobserved))
             except OSError as error:
                 errors.append(naming(error, self._root / name))
 
@@ -173,7 +184,12 @@ class ResultWriter:
         return [one for one in entries if not one.name.startswith(tuple(spare))]
 
     def _in_turn(
-        self, entry: Entry, original: Original | None, turn: Turn | None, put: Callable[[], Path]
+        self,
+        entry: Entry,
+        original: Original | None,
+        turn: Turn | None,
+        put: Callable[[], Path],
+        may_append: bool,
     ) -> Path:
         """Save a file. Of the versions that tasks have each written from scratch, the last task's stays."""
         if turn is None or (original is not None and original.change != REPLACED):
@@ -182,13 +198,19 @@ class ResultWriter:
         rival = self.scratch.get(target)
         if rival is None or rival.turn.job != turn.job or rival.version != version_at(target):
             saved = put()
+        elif (may_append or rival.may_append) and not (original and original.is_at(target)):
+            self.faults[entry.name] = (
+                f"several tasks have written {entry.name!r} on a node that cannot tell an append from a "
+                "new version; give each task its own file"
+            )
+            saved = put()
         elif rival.turn.task > turn.task:
             return target
         else:
             self._before_change(target)
             saved = self._writer.replace(entry.path, entry.name)
         if saved == target:
-            self.scratch[target] = _Written(turn, version_at(target))
+            self.scratch[target] = _Written(turn, version_at(target), may_append)
         return saved
 
     def _put(self, entry: Entry, label: str, key: str, original: Original | None, is_forced: bool) -> Path:

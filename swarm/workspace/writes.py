@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, final
 from swarm.formats.machine_code import is_only_for_debuggers
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.layout import Layout
-from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
+from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, UNOBSERVED, UNOBSERVED_NEW, Original
 from swarm.workspace.paths import Relocation
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
@@ -166,6 +166,7 @@ class Writes:
             if entry is None or mode == entry.mode & 0o777:  # it was only linked, or renamed and back
                 return None
         is_append = is_kept and status.st_size >= size and (original is None or tree.has_inode(name, status))
+        is_unobserved = is_append and status.st_size > size and self._is_unobserved(name)
         if self._appends is None or missing:
             is_append &= original is not None and status.st_size > size
         else:  # a file that was written anew may begin as before, and would be doubled by a merge
@@ -182,7 +183,13 @@ class Writes:
             self._copy(path, name, 0, status.st_size, mode)
         else:
             path.rename(self._place(name)).chmod(mode | stat.S_IRUSR)
+        if is_unobserved:
+            return original._replace(change=UNOBSERVED) if original else UNOBSERVED_NEW
         return original._replace(change=APPENDED) if original and is_append else original
+
+    def _is_unobserved(self, name: str) -> bool:
+        """Return whether other tasks may append to a file, and nothing tells how this one has opened it."""
+        return self._tree.is_locked and self._appends is not None and name not in self._appends
 
     def _copy(self, path: Path, name: str, offset: int, end: int, mode: int) -> None:
         if not os.access(path, os.R_OK):

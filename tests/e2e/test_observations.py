@@ -183,6 +183,23 @@ def check_log_of_child(redirection, **options):
     assert sorted(line for one in Path().glob("*.log") for line in one.read_text().split()) == [*"012345"]
 
 
+@pytest.mark.gate
+@pytest.mark.parametrize("name", ["old", "new"])
+def test_the_appends_of_a_shell_are_not_lost_without_tracing(laptop, name):
+    write({"old": "0\n"})
+    line = f"echo {{}} >> {name}; echo {{}} > own{{}}"
+    words = ("map", "--env", "SWARM_WATCH_OPENS=0", "--range", "1-3", "--", "sh", "-c", line)
+    assert f"several tasks have written {name!r}" in laptop.run(*words, code=1)[1]
+    assert {number for one in Path().glob(f"{name}*") for number in one.read_text().split()} >= {*"123"}
+
+
+def test_the_appends_of_a_shell_count_without_tracing_if_each_call_waits(laptop):
+    with swarm.connect(environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        for number in range(3):
+            mesh.submit(os.system, f"echo {number} >> log").result()
+    assert [one.read_text() for one in Path().glob("log*")] == ["0\n1\n2\n"]
+
+
 def test_the_appends_of_python_are_merged_without_tracing(laptop):
     code = """
 import os, sys
@@ -194,9 +211,10 @@ for name in ("old", "new", "anew", "by_shell"):
 """
     write({"old": "0\n", "job.py": code})
     options = ("--workspace", "--env", "SWARM_WATCH_OPENS=0", "--range", "1-3")
-    laptop.run("map", *options, "--", sys.executable, "job.py", "{}")
+    errors = laptop.run("map", *options, "--", sys.executable, "job.py", "{}", code=1)[1]
+    assert "several tasks have written 'by_shell'" in errors
     assert [sorted(Path(name).read_text().split()) for name in ("old", "new")] == [[*"0123"], [*"123"]]
-    assert [len([*Path().glob(f"{name}*")]) for name in ("old", "new", "anew", "by_shell")] == [1, 1, 3, 3]
+    assert [len([*Path().glob(f"{name}*")]) for name in ("old", "new", "anew", "by_shell")] == [1, 1, 1, 3]
     with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
         mesh.get([mesh.submit(exec, "with open('calls', 'a') as file: file.write('x')") for _ in range(8)])
     assert Path("calls").read_text() == "x" * 8

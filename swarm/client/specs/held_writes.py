@@ -21,7 +21,15 @@ from swarm.formats.file_names import IS_WINDOWS, allowed_name
 from swarm.trees.attributes import inherit_attributes
 from swarm.trees.descriptors import inode_of, open_inodes, reading
 from swarm.trees.hard_links import try_link
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original, digest_and_size
+from swarm.trees.originals import (
+    APPENDED,
+    CLAIMED,
+    DELETED,
+    NEW_MODE,
+    Original,
+    as_overwritten,
+    digest_and_size,
+)
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import TreeWriter, append_once
@@ -64,7 +72,8 @@ class HeldWrites:
         """Take over what has arrived; ValueError if a link leads out of the folder."""
         with self._lock:
             self._staged, self._entries = staged, {one.name: one for one in staged.entries()}
-            self._originals = {name: one for name, one in staged.originals.items() if one.change != CLAIMED}
+            originals = as_overwritten(staged.originals)
+            self._originals = {name: one for name, one in originals.items() if one.change != CLAIMED}
             if self.is_discarded:
                 self.discard()
 

@@ -145,9 +145,13 @@ class TaskChanges:
         return open_in({*process_tree(os.getppid())} - {os.getpid()}, files)
 
     def _take_untraced_appends(self) -> dict[str, bool]:
-        """Return for each name that Python has only appended to whether no other code had resized it."""
+        """Return for each name that only Python has resized whether it has only appended."""
         tree = self._tree
         if not tree.is_locked:
             return {}
         sizes = locked_opens.take_appends(str(scratch_of(tree.root) / locked_opens.FOLDER))
-        return {name: size == (tree.original(name) or Original(b"", 0)).size for name, size in sizes.items()}
+        return {
+            name: size >= 0
+            for name, size in sizes.items()
+            if size in (-1, (tree.original(name) or Original(b"", 0)).size)
+        }

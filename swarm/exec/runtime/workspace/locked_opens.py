@@ -129,14 +129,14 @@ def install(folder: str) -> None:
 
 
 def take_appends(folder: str) -> dict[str, int]:
-    """Return the names that Python has only appended to since the last call, with their sizes before."""
+    """Return the names that Python has written since the last call: the size before an append, else -1."""
     sizes: dict[str, int] = {}
     with contextlib.suppress(FileNotFoundError), open(f"{folder}/{_WRITES}", "r+b") as log:
         for record in os.fsdecode(log.read()).split("\0")[:-1]:
             size, _, name = record.partition(" ")
             sizes[name] = min(int(size), sizes.get(name, sys.maxsize))
         log.truncate(0)
-    return {name: size for name, size in sizes.items() if size >= 0}
+    return sizes
 
 
 def _append(log: str, text: str) -> None:
