@@ -133,7 +133,7 @@ def _places_of(name: str, module: object) -> list[str]:
     if name.partition(".")[0] in _EVERYWHERE:
         return []
     if isinstance(module.__dict__.get("__loader__"), NamespaceLoader):
-        with contextlib.suppress(KeyError):  # the package around it was unloaded
+        with contextlib.suppress(KeyError, ModuleNotFoundError):  # the package around it was unloaded
             return list(module.__dict__.get("__path__", ()))
     path = module.__dict__.get("__file__")  # getattr would wake modules that load themselves late
     return [path] if isinstance(path, str) and path.endswith(_SUFFIXES) else []

@@ -249,8 +249,9 @@ def test_captured_output_is_not_overwritten_through_its_name(batches, name):
 def test_a_shell_and_common_packages_depend_on_nothing_outside(batches):
     pytest.importorskip("sklearn")
     assert batches.run("sh('bash -c true')")[0].footprint.outside == ()
-    for watches in "01":
-        assert batches.run("import sklearn.svm", watches=watches)[0].footprint.outside == ()
+    # Importing SciPy 1.18 tests for "odr" in the current folder, which only a tracer can check.
+    for options in ({"watches": "0", "is_checked": False}, {}):
+        assert batches.run("import sklearn.svm", **options)[0].footprint.outside == ()
 
 
 def test_what_only_the_client_has_is_noticed(batches, tmp_path, monkeypatch):
