@@ -21,7 +21,7 @@ DELETED: Final = 2
 CLAIMED: Final = 3
 """There was no such file, and the task would not have replaced one: it is a lock, or a database."""
 UPDATED: Final = 4
-"""As `REPLACED`, by a call that has read the file first."""
+"""As `REPLACED`, by a task that has read the file first."""
 UNOBSERVED: Final = 5
 """It is new or has grown, on a node that cannot tell whether the task has opened it to append."""
 

@@ -182,9 +182,7 @@ class Gate:
         if name not in self.appends:  # from then on, the file is the task's own doing
             keeps_content = flags & (os.O_ACCMODE | os.O_TRUNC | os.O_APPEND) == os.O_RDWR
             try:
-                if os.stat(request.path).st_ino in self._read_inodes or (
-                    keeps_content and self._header.is_live
-                ):
+                if os.stat(request.path).st_ino in self._read_inodes or keeps_content:
                     self.updates.add(name)
             except OSError:
                 is_claim = flags & os.O_CREAT and (keeps_content or flags & os.O_EXCL)
