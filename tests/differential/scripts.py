@@ -125,13 +125,13 @@ def state_of(i):
         random.seed(i)
     return random.getrandbits(30) if i == 0 or i % 5 == 2 else OWN.getrandbits(30) if i == 9 else 1"""
 
-_MEMO = """SQUARES, CALLS = {}, []
+_MEMO = """POWERS, CALLS = {}, []
 
 def state_of(i):
     CALLS.append(i)
-    if i % 3 not in SQUARES:
-        SQUARES[i % 3] = (i % 3) ** 2
-    return SQUARES[i % 3]"""
+    if i % 3 not in POWERS:
+        POWERS[i % 3] = (i % 3) ** 2
+    return POWERS[i % 3]"""
 
 _DRAWS = "random.seed(3)\n\ndef state_of(i):\n    return random.getrandbits(30)"
 _SHARED = "SEEN = []\n\ndef state_of(i):\n    SEEN.append(i)\n    return len(SEEN)"

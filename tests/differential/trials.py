@@ -30,7 +30,7 @@ from tests.differential.faults import (
     strike,
 )
 from tests.differential.files import Files, move_in
-from tests.differential.parts import PARTS, SECRET_VARIABLE
+from tests.differential.parts import SECRET_VARIABLE
 from tests.differential.programs import GROUP
 from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
 from tests.mesh_processes import wait_for
@@ -249,12 +249,12 @@ class Trial:
         if self._command.builds_tasks:
             lags_s = {board.name: board.host.identity.lag_s for board in self._house}
             runs = scripts.runs_in(self.ran.errors, lags_s)
-            if any(PARTS[step.part].lacks for step in self.program.steps):
-                runs = scripts.without_runs_on("mac", runs)  # it cannot fetch files of `~`, so those fail
             if self.ran.code == 0 and not runs:
                 harms.append("the standard error of its tasks has not arrived")
             if self.program.lacks() and "ended without that data" in self.ran.errors:
                 return harms  # results that were made without the laptop's data must not be reused
+            if re.search(r"mac is left out: it needs your version of '~/", self.ran.errors):
+                runs = scripts.without_runs_on("mac", runs)  # they have failed after their last line
             if self._edited_at and scripts.STYLES[self.program.runner].is_graph and not self.strikes:
                 self.reruns = scripts.unaffected_reruns(self.program, runs, self._edited_at)
                 self.causes = self._causes_of_reruns() if self.reruns else []
@@ -308,8 +308,10 @@ class Trial:
         """Wait for its end, judge it, and remove its files."""
         ran, files = self.ran or self._follow(), self.files
         self.ran = ran._replace(errors=self._errors + ran.errors)
-        _until(lambda: not _processes_of(files.name), LINGER_S)
-        harms = [f"processes are left: {left}"] if (left := _processes_of(files.name)) else []
+        # No second look after a clean one: an executor that is exiting has lost its command line.
+        is_clean = _until(lambda: not _processes_of(files.name), LINGER_S)
+        left = {} if is_clean else _processes_of(files.name)
+        harms = [f"processes are left: {left}"] if left else []
         for pid in left:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
