@@ -314,6 +314,18 @@ def test_the_items_of_a_fan_out_do_not_share_a_counter(run, items):
     assert (ran.returncode, "reads 'PAGE'" in ran.stderr) == (1, True), ran.stderr
 
 
+def test_a_command_reads_no_variable_of_the_function_before_it(run):
+    source = """
+    SEEN = []
+    graph = graph_of(lambda: SEEN.append(1) or len(SEEN), edges=False)
+    graph.add_nodes_from(["beside", "behind"], command="true")
+    graph.add_edge("n0", "behind", order_only=True)
+    print(mesh.run_graph(graph, keep=["n0"]).results()["n0"])
+    """
+    ran = run(source, "graph")
+    assert (ran.returncode, ran.stdout) == (0, "1\n"), ran.stderr
+
+
 @pytest.mark.parametrize("form", ["graph", "detached"])
 def test_unordered_tasks_may_each_set_a_variable_for_themselves(run, form):
     source = """

@@ -5,9 +5,9 @@ from __future__ import annotations
 import itertools
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from swarm.client.state.guard import kind_of, why_missed
+from swarm.client.state.guard import EXAMPLES_MAX, kind_of, why_missed
 from swarm.client.state.readers import Caller, Change
 from swarm.serialization.serialize import function_name
 from swarm.state.generators import generators_in
@@ -18,9 +18,6 @@ from swarm.state.slots import HELD, shown, slots_of, value_of
 
 if TYPE_CHECKING:
     from swarm.client.jobs.graph_import import GraphTask
-
-_EXAMPLES_MAX: Final = 8
-"""Of the closures or bound methods of one function. The last stands for all further ones."""
 
 
 def forbidden_uses(
@@ -66,7 +63,7 @@ def _callers_of(functions: Sequence[object]) -> list[Caller | None]:
     for function in functions:
         if function is not None and id(function) not in by_id:
             alike = examples[kind_of(getattr(function, "func", function))]
-            if len(alike) < _EXAMPLES_MAX:
+            if len(alike) < EXAMPLES_MAX:
                 alike.append(Caller(function))
             by_id[id(function)] = alike[-1]
     return [by_id.get(id(function)) for function in functions]

@@ -32,10 +32,15 @@ if TYPE_CHECKING:
 
 _SESSION_RUNS_MAX: Final = 32
 """A session remembers only its latest functions, since they may hold large data."""
+EXAMPLES_MAX: Final = 8
+"""So many of the closures or bound methods of one function stand for all."""
 
 
 class _Run(NamedTuple):
-    """Tasks of one function that follow each other: the first, and the generators among its arguments."""
+    """Tasks of one function that follow each other: the first, and the generators among its arguments.
+
+    The function is None for commands, and for swarm's own functions.
+    """
 
     first: int
     function: Any
@@ -105,6 +110,12 @@ class StateGuard:
         self._is_used = True
         self._runs.append(_Run(first, function, generators.generators_in(arguments) if arguments else []))
         self.last = None if arguments else function
+
+    def add_other(self, first: int) -> None:
+        """Take that the next tasks call no function of the user."""
+        if self._graph is not None and self._runs and self._runs[-1].function is not None:
+            self._runs.append(_Run(first, None, []))
+            self.last = None
 
     def add_inputs(self, task: int, sources: Sequence[object]) -> None:
         """Take the inputs among a task's arguments; a result is a tuple that begins with its task."""
@@ -183,7 +194,7 @@ class StateGuard:
         else:
             kind = id(changer) if variable[0] == HELD else kind_of(changer)
             if (variable, kind) not in self._continuing:
-                self._continuing[variable, kind] = self._tasks_continuing(change, runs)
+                self._continuing[variable, kind] = self._tasks_continuing(change)
             later = self._descendants(task, self._searched[variable, kind])
             later += self._not_before(task, self._continuing[variable, kind])
         readers = {id(other.function): other.function for index in later if (other := _run_of(index, runs))}
@@ -203,12 +214,20 @@ class StateGuard:
                 )
         return ""
 
-    def _tasks_continuing(self, change: Change, runs: list[_Run]) -> list[int]:
-        """Return the first task of each node whose function would go on from a change, in any order."""
-        functions = {id(run.function): run.function for run in runs}
-        chosen = {key for key, one in functions.items() if change.is_continued_by(self._caller(one))}
-        firsts = [self._fan_outs.get(node, [task])[0] for node, task in self._nodes.items()] if chosen else []
-        return [task for task in firsts if (run := _run_of(task, runs)) and id(run.function) in chosen]
+    def _tasks_continuing(self, change: Change) -> list[int]:
+        """Return some tasks whose functions would go on from a change, in any order."""
+        return [task for task, function in self._examples if change.is_continued_by(self._caller(function))]
+
+    @functools.cached_property
+    def _examples(self) -> list[tuple[int, object]]:
+        """The first task and the function of a few nodes for each piece of code."""
+        found = defaultdict[int, list[tuple[int, object]]](list)
+        runs = list(self._runs)
+        for node, last in self._nodes.items():
+            task = self._fan_outs.get(node, [last])[0]
+            if run := _run_of(task, runs):
+                found[kind_of(getattr(run.function, "func", run.function))].append((task, run.function))
+        return [example for alike in found.values() for example in alike[:EXAMPLES_MAX]]
 
     def _not_before(self, task: int, others: list[int]) -> list[int]:
         """Return those of some tasks that a local run may call after one; the items of its fan-out count."""
@@ -246,7 +265,7 @@ class StateGuard:
 
 def _run_of(task: int, runs: list[_Run]) -> _Run | None:
     at = bisect.bisect(runs, task, key=lambda run: run.first)
-    return runs[at - 1] if at else None
+    return runs[at - 1] if at and runs[at - 1].function is not None else None
 
 
 def kind_of(function: object) -> int:

@@ -466,6 +466,8 @@ class JobBuilder:
         """Keep the next task from the executors of other programs, and from nodes that ignore a state."""
         if state.is_of_user:
             self.guard.add(self.task_count(), function, arguments)
+        else:
+            self.guard.add_other(self.task_count())
         self._state = state
         needs = (self._is_exclusive or state.is_of_user, self._needs_state or state.is_needed)
         if needs != (self._is_exclusive, self._needs_state):
@@ -1209,6 +1211,7 @@ class JobBuilder:
             options = self._inside(
                 options, self.following.for_program(options.environment or self.environment)
             )
+        self.guard.add_other(self.task_count())
         return self._add(kind, program.name, None, content, inputs, options, names)
 
 
