@@ -233,13 +233,14 @@ class StateGuard:
         """Return those of some tasks that a local run may call after one; the items of its fan-out count."""
         if not others or task not in self._node_of:
             return []
-        import networkx  # the graph has loaded it
-
         assert self._graph is not None, "a session has no edges"
         node = self._node_of[task]
-        before = networkx.ancestors(self._graph, node) if node in self._graph else set()
-        if node not in self._fan_outs:
-            before.add(node)
+        before = set() if node in self._fan_outs else {node}
+        waiting = [node]
+        for current in waiting:  # it grows meanwhile
+            parents = [other for other in self._graph.pred.get(current, ()) if other not in before]
+            before.update(parents)
+            waiting += parents
         return [other for other in others if self._node_of[other] not in before]
 
     def _caller(self, function: object) -> Caller:
