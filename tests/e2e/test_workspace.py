@@ -459,7 +459,11 @@ def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop,
     line = "printf ab > new; mv new moved; printf ab > rewritten; rm removed; printf ab >> removed"
     environment = Workspace(in_place=True).environment({"env_vars": {"SWARM_WATCH_OPENS": watches}})
     with swarm.connect(environment=environment) as mesh:
-        assert mesh.get(mesh.map(os.system, [f"cat * > /dev/null; {line}"] * 3)) == [0] * 3
+        futures = mesh.map(os.system, [f"cat * > /dev/null; {line}"] * 3)
+        errors = [str(error) for future in futures if (error := future.exception())]
+    # Without a trace, `printf b >> rewritten` in each call would look the same.
+    assert bool(errors) == (watches == "0")
+    assert all("cannot tell an append from a new version" in error for error in errors)
     assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")
 
 
