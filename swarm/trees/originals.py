@@ -73,7 +73,7 @@ UNOBSERVED_NEW: Final = Original(b"", 0, UNOBSERVED)
 
 
 def as_overwritten(originals: Mapping[str, Original]) -> dict[str, Original]:
-    """Return those that a task would have if it had written its `UNOBSERVED` files from scratch."""
+    """Return a task's originals as if it had written its `UNOBSERVED` files from scratch."""
     return {
         name: one._replace(change=REPLACED) if one.change == UNOBSERVED else one
         for name, one in originals.items()

@@ -112,7 +112,7 @@ class StateGuard:
         self.last = None if arguments else function
 
     def add_other(self, first: int) -> None:
-        """Take that the next tasks call no function of the user."""
+        """Record that the tasks from `first` on call no function of the user."""
         if self._graph is not None and self._runs and self._runs[-1].function is not None:
             self._runs.append(_Run(first, None, []))
             self.last = None
@@ -230,7 +230,7 @@ class StateGuard:
         return [example for alike in found.values() for example in alike[:EXAMPLES_MAX]]
 
     def _not_before(self, task: int, others: list[int]) -> list[int]:
-        """Return those of some tasks that a local run may call after one; the items of its fan-out count."""
+        """Return the tasks in `others` that are no ancestors of `task`; its own node only if it fans out."""
         if not others or task not in self._node_of:
             return []
         assert self._graph is not None, "a session has no edges"

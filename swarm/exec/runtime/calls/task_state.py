@@ -47,7 +47,7 @@ class _WatchedInputs:
         self._before = {position: fingerprint(value, own) for position, value in values.items()}
 
     def take_changed(self) -> list[Variable]:
-        """Return those that the call has changed, and let go of all, since they may be large."""
+        """Return the inputs that the call has changed, and release all inputs, which may be large."""
         after = {position: fingerprint(value, self._own) for position, value in self._values.items()}
         self._values.clear()
         return [(ARGUMENTS, str(at), "") for at, mark in after.items() if mark != self._before[at]]
