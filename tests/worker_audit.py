@@ -23,7 +23,7 @@ def check_worker(core: ExecCore) -> None:
 
 def check_runs(runs: list[Run], table: ObjectTable, dispatcher: Dispatcher) -> None:
     """Audit I2, I3 and I4."""
-    ready_counts = [0, 0, 0]
+    ready_counts = [0] * len(dispatcher.slots.lanes)
     heaps = [set(lane.ready) for lane in dispatcher.slots.lanes]
     sent_count = 0
     for run in runs:
@@ -72,7 +72,7 @@ def check_executors(
     slots = dispatcher.slots
     width = 0
     memory_bytes = 0
-    starting = [0, 0, 0]
+    starting = [0] * len(slots.lanes)
     for executor in slots.all():
         width += executor.width
         memory_bytes += executor.memory_bytes

@@ -193,7 +193,7 @@ with swarm.connect() as mesh:
         with ProcessKiller(phone.node) as killer:
             house.run(filling)
         assert len(phone.sh("cat asked").split()) <= len(before) + 2, "at most before and after the tasks"
-        assert (killer.killed, killer.most) == (0, CHILD_COUNT_MAX)
+        assert (killer.killed, killer.most) == (0, CHILD_COUNT_MAX - 1), "no call is pinned to the phone"
 
 
 @pytest.mark.parametrize(

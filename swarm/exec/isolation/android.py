@@ -17,8 +17,8 @@ CORES_DEFAULT: Final = 1.0
 SCRIPT_COUNT_MAX: Final = 1
 """Executors for scripts that only steer other tasks."""
 
-CHILD_COUNT_MAX: Final = 1 + int(CORES_DEFAULT) + SCRIPT_COUNT_MAX
-"""The fork server and both executors; or one of these and a command that reads a sensor."""
+CHILD_COUNT_MAX: Final = 1 + int(CORES_DEFAULT) + 2 * SCRIPT_COUNT_MAX
+"""The fork server, and the executors for tasks, scripts and pinned calls. Sensors wait for a free place."""
 
 EXECUTOR_IDLE_S: Final = 60.0
 """How long executors without work stay: while all are there, no sensor is read that takes a command."""

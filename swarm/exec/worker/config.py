@@ -15,6 +15,7 @@ class ExecConfig:
         executor_idle_s: how long an idle executor is kept, > 0. One takes about 8 MB, and starts in about 10
             ms. The default spans the pauses of an interactive session.
         script_count_max: executors for tasks that reserve no core, such as scripts that submit others, >= 1.
+            Pinned tasks have as many again.
         pipeline_max: tasks queued in one executor, >= 1; only tiny ones are sent ahead. It gets 20 ms of
             work, and at least 16 tasks, because a refill costs the node as much as a dozen.
         pipeline_task_max_s: a task is tiny when tasks of its name took less on average, seconds >= 0.

@@ -12,6 +12,9 @@ device or the memory of a GPU, is free only then.
 
 Long-lived processes have a third lane, and an executor each that ends with them. The leader admits them, so
 they start at once. Tasks lose a slot for each whole core that the shares of processes add up to.
+
+Calls and commands that are pinned to the node have a fourth lane. A script may wait for one of them, so they
+must not wait for its place.
 """
 
 from __future__ import annotations
@@ -23,11 +26,13 @@ from swarm.core.resources import PROCESSES_MAX, Resources, whole_cores
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
 from swarm.exec.worker.units import Units
+from swarm.wire.messages import KIND_SCRIPT
 from swarm.wire.orders import WarmExecutors, environment_number
 
 WORK_LANE: Final = 0
 SCRIPT_LANE: Final = 1
 PROCESS_LANE: Final = 2
+PINNED_LANE: Final = 3
 _COMPACT_FROM: Final = 64
 
 
@@ -116,6 +121,7 @@ class Slots:
         self.memory_used_bytes = 0
         self.lanes: Final = [Lane(WORK_LANE, 0, slot_count), Lane(SCRIPT_LANE, slot_count, script_count)]
         self.lanes.append(Lane(PROCESS_LANE, slot_count + script_count, PROCESSES_MAX))
+        self.lanes.append(Lane(PINNED_LANE, slot_count + script_count + PROCESSES_MAX, script_count))
         self.process_cpus = 0.0
         self.executors: Final[dict[int, Executor]] = {}
 
@@ -144,7 +150,11 @@ class Slots:
         """Return the lane that runs it."""
         if run.is_process:
             return self.lanes[PROCESS_LANE]
-        return self.lanes[SCRIPT_LANE if run.width == 0 else WORK_LANE]
+        if run.width > 0:
+            return self.lanes[WORK_LANE]
+        if run.assignment.pin and run.assignment.kind != KIND_SCRIPT:
+            return self.lanes[PINNED_LANE]
+        return self.lanes[SCRIPT_LANE]
 
     def width_of(self, cpus: float) -> int:
         """Return how many slots a task that asks for so many cores takes; 0 when it asks for none."""
@@ -239,6 +249,8 @@ class Slots:
         One place stays free, so that what it waits for can run even if it asks for no core; not where there
         is only one, as on phones.
         """
+        if executor.lane == PINNED_LANE:
+            return True  # it takes no place that other tasks need
         scripts, work = self.lanes[SCRIPT_LANE], self.lanes[WORK_LANE]
         idle: list[int] = []
         for number in sorted(scripts.idle):

@@ -29,7 +29,7 @@ def test_a_phone_gives_one_core_unless_its_owner_says_more(
     assert is_android()
     assert cores(tmp_path, DaemonOptions()) == CORES_DEFAULT
     assert cores(tmp_path, DaemonOptions(cores="4")) == 4.0
-    assert CHILD_COUNT_MAX == 3
+    assert CHILD_COUNT_MAX == 4
 
 
 def test_python_for_android_is_known_by_its_own_function(monkeypatch: pytest.MonkeyPatch) -> None:

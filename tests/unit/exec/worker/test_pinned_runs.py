@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
+from swarm.exec.worker.config import ExecConfig
+from swarm.wire.messages import KIND_SCRIPT
 from swarm.wire.orders import assignment_untrusted
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
 
@@ -52,3 +56,15 @@ def test_a_task_that_an_ending_executor_has_not_begun_runs_in_the_next() -> None
     node.die(0)
     node.start_executors()
     assert (list(node.running().values()), ends(node)) == ([[1]], [])
+
+
+@pytest.mark.parametrize("is_script_pinned", [False, True])
+def test_a_script_does_not_hold_up_a_call_to_its_own_phone(is_script_pinned):
+    node = FakeNode(ExecConfig(script_count_max=1), cpus=1.0)
+    pin = node.core.node_id
+    node.assign(assignment(1), assignment(2, cpus=0.0, kind=KIND_SCRIPT, pin=pin * is_script_pinned))
+    node.assign(assignment(3, cpus=0.0, pin=pin))
+    node.start_executors()
+    assert sorted(node.running().values()) == [[1], [2], [3]]
+    node.wait_for_others(max(node.running()))
+    assert not node.completions
