@@ -127,7 +127,12 @@ def _with_cut_off(lines: list[Row]) -> list[Row]:
     if len(lost) < 2:
         return lines
     cut_off = {key: last[key] for key in ("time", "at", "witness")} | {"event": "cut_off", "lost": lost}
+    cut_off["verdicts"] = {_verdict(line, last["witness"]) for line in recent}
     return [*[line for line in lines if line not in recent], cut_off]
+
+
+def _verdict(line: Row, accuser: str | None) -> tuple[object, ...]:
+    return accuser, line["member"], line.get("incarnation_")
 
 
 @final
@@ -140,6 +145,8 @@ class _Story:
         self._absences: dict[str, Row] = {}
         self._running: set[str] = set()
         self._own_times: dict[tuple[str, str], list[float]] = {}
+        # A node that was cut off spreads its false verdicts when it returns.
+        self._false_verdicts = {verdict for line in lines for verdict in line.get("verdicts", ())}
         for line in lines:
             if line["event"].startswith("daemon_"):
                 self._own_times.setdefault((line["witness"], line["event"]), []).append(line["at"])
@@ -193,7 +200,9 @@ class _Story:
     def _departure(self, line: Row, node: str) -> tuple[str, str] | None:
         event = line["event"]
         is_witnessed = event in _DEPARTURES and line.get("before") in ("alive", "suspect")
-        if not is_witnessed or not self._is_first(node, event, line.get("incarnation_", line["at"])):
+        if not is_witnessed or _verdict(line, line.get("accuser")) in self._false_verdicts:
+            return None
+        if not self._is_first(node, event, line.get("incarnation_", line["at"])):
             return None
         self._absences[node] = line
         is_known = event == "member_left" and self._has_logged(

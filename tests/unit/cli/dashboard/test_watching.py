@@ -220,6 +220,12 @@ def test_a_node_that_was_unplugged_does_not_report_the_others_as_lost():
         "laptop was lost",
         "laptop lost contact with all other nodes: a, b",
     ]
+    rumour = [saw("05:20", "dead", "a") | {"accuser": "laptop"}, saw("05:21", "alive", "a", "dead", 2)]
+    assert story(laptop=laptop + unplugged, a=[], b=rumour)[1:] == [
+        "laptop lost contact with all other nodes: a, b"
+    ]
+    later = [saw("09:00", "dead", "a", incarnation=2) | {"accuser": "laptop"}]
+    assert story(laptop=laptop + unplugged, b=rumour + later)[-1] == "a was lost"
     apart = [saw("05:00", "dead", "a"), saw("30:00", "dead", "b")]
     assert story(laptop=laptop + apart)[1:] == ["a was lost", "b was lost"]
 
