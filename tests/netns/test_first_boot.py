@@ -7,7 +7,6 @@ import re
 import subprocess
 import sys
 import sysconfig
-from pathlib import Path
 
 import pytest
 
@@ -45,7 +44,7 @@ def test_failed_steps_are_repeated_and_the_account_is_ready_for_use(tmp_path):
     for name, text in FILES.items():
         (root / name).write_text(text)
         (root / name).chmod(0o755)
-    (root / "tools/python3").symlink_to(Path(sys.executable).resolve())
+    (root / "tools/python3").symlink_to(f"{sys.base_prefix}/bin/python{sysconfig.get_python_version()}")
     card = cards.make_folder(root / "boot/firmware", {**cards.CLOUD_INIT, "user-data": "#cloud-config\n"})
     own = f"--platform={sysconfig.get_python_version()}-linux-{platform.machine()}"
     options = [
