@@ -47,6 +47,7 @@ _EVENT_FIELDS: Final = (
     "member",
     "name",
     "before",
+    "accuser",
     "leader",
     "counter",
     "reason",
