@@ -25,7 +25,7 @@ def look(folders):
     memory, shared_memory = Path("/proc/meminfo").read_text(), os.stat("/dev/shm").st_dev
     return boot_id, shared_memory, [bool(os.listdir(folder)) for folder in folders], memory
 
-with swarm.connect() as mesh:
+with swarm.connect(workspace=False) as mesh:
     seen = [mesh.submit(look, sys.argv[1:], tags=[f"node=n{number}"]).result() for number in range(2)]
 print(json.dumps([*seen, look(sys.argv[1:])]))
 """

@@ -248,7 +248,9 @@ def test_functions_that_start_programs_give_the_answer_of_a_script(house):
 def test_a_failure_ends_no_task_that_only_takes_its_turn(house):
     source = GRAPH.replace("READ", PROGRAM).replace("tags=", 'on_error="continue", retries=0, tags=')
     house.write("graph.py", source.replace('.results()["reader"]', '.result("reader")'))
-    assert "No such file" in house.sh("swarm submit graph.py")[0]
+    output, errors = house.sh("swarm submit graph.py", code=1)  # the script does not read the failure
+    assert "No such file" in output
+    assert "task 'writer' failed" in errors
 
 
 def test_native_code_that_was_not_foreseen_is_an_error(house):
