@@ -55,7 +55,7 @@ def total(*numbers):
     return sum(numbers)
 
 held = []  # a future that is dropped tells the mesh that its result may go
-with swarm.connect(sys.argv[1]) as mesh:
+with swarm.connect(sys.argv[1], workspace=False) as mesh:
     for name, nap_s in (("short", 0.0), ("long", 0.4)):
         job = new_job(mesh, name, is_session=False)
         squares = [job.builder.add_task(swarm.task(square, number, nap_s)) for number in range({TASKS})]
@@ -166,7 +166,7 @@ def length(data, nap_s):
     time.sleep(nap_s)  # the work of a task
     return len(data)
 
-with swarm.connect(sys.argv[1]) as mesh:
+with swarm.connect(sys.argv[1], workspace=False) as mesh:
     job = new_job(mesh, "given", is_session=False)
     first = job.builder.add_task(swarm.task(length, b"", 6.0))
     answer = job.builder.add_task(swarm.task(lambda data, _: len(data), bytes(1_000_000), first))
