@@ -83,7 +83,8 @@ class Run:
         (client.folder / "work/dag.py").write_text(SCRIPT.replace("RUNS", str(self.place)))
         self._set_paused(self.others, True)
         invitation = new_invitation("restarts", [node.address for node in self.nodes], secret)
-        words = ["submit", "dag.py", "--mesh", invitation, "--", kind]
+        options = ["--unchecked"] * (kind == "commands")  # they leave files on the shared disk
+        words = ["submit", "dag.py", *options, "--mesh", invitation, "--", kind]
         self.submit = client.spawn("env", "-C", "work", client.python, "-m", "swarm", *words)
         self.wait("started", 1)
         self._set_paused([self.leader], True)
