@@ -1,7 +1,8 @@
 """When and where the tasks of a job ran, kept by the leader for timelines.
 
-Nothing is decided by it. A new leader rebuilds it from the completions that it learns, so it lacks the runs
-that were lost with their nodes, those of a session before its last checkpoint, and inputs fetched ahead.
+Placement takes only the list of nodes from it. A new leader rebuilds it from the completions that it learns,
+so it lacks the runs that were lost with their nodes, those of a session before its last checkpoint, and
+inputs fetched ahead.
 """
 
 from __future__ import annotations
@@ -114,6 +115,10 @@ class History:
     def note_lost(self, task: Task, attempt: int, node: NodeId, since: float, now: float) -> None:
         """Take that a node was lost with an attempt that it had since some time."""
         self._add_seen(task, attempt, node, RUN_LOST, since, now)
+
+    def note_node(self, node: NodeId) -> None:
+        """List a node that has started the job's script, although that run may never be reported."""
+        self._node_number(node)
 
     def note_fetched(self, task: Task, node: NodeId, since: float, now: float) -> None:
         """Take that a node has an input of a task which it was told to fetch ahead at some time."""

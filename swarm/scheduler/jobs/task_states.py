@@ -119,6 +119,7 @@ class Task:
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment, or lack its program.
+        build_error: why the last of those could not build it; "" if that node lacked something else.
         tally: the runs of a task with a quorum; None before the first, and for other tasks.
         refusals: nodes that did not accept its signature, with their reasons.
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.
@@ -170,6 +171,7 @@ class Task:
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
         self.failed_builds: list[NodeId] | None = None
+        self.build_error = ""
         self.tally: Tally | None = None
         self.refusals: dict[NodeId, str] | None = None
 

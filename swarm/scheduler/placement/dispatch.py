@@ -39,6 +39,7 @@ from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality,
 from swarm.scheduler.placement.maps import Maps
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
+    awaited_builder,
     choose_ahead,
     choose_worker,
     is_refused_by_all,
@@ -475,6 +476,11 @@ class Dispatcher:
             why, until = why_spared(task), task.not_before
         elif task.refusals and workers and is_refused_by_all(task, workers):
             why = f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
+        elif task.build_error and (away := awaited_builder(job, task, self.workers, now)):
+            why = (
+                f"waiting: {name_of(away, self.names)} is away, and no other node gets the packages of task "
+                f"{task.spec.name!r}: {task.build_error}"
+            )
         elif job.calls.lacks(task.index):
             why = f"waiting: its client has to send task {task.spec.name!r} again; wake it if it sleeps"
         elif job.has_brought and lacking_data(job, task) >= 0:

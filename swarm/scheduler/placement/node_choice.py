@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
+from swarm.core.node_names import NODE_TAG
 from swarm.core.resources import PROCESSES_MAX
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
@@ -21,6 +22,7 @@ from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
 from swarm.scheduler.placement.losses import loss_cost_s
 from swarm.scheduler.workers import Worker
+from swarm.wire.facts import REUSED
 from swarm.wire.failed_inputs import failure_as_input
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS, KIND_SCRIPT
@@ -115,6 +117,24 @@ def without_failed_builds(job: Job, task: Task, workers: list[Worker], now: floa
     elif len(others) == len(workers):
         return workers
     return _or_all(others, workers, task)
+
+
+def awaited_builder(job: Job, task: Task, members: dict[NodeId, Worker], now: float) -> NodeId | None:
+    """Return an absent node that has run the job, if no present one can build a task's environment."""
+    options, tried = task.spec.options, task.failed_builds or []
+    if any([tag.startswith((NODE_TAG, "id=")) for tag in options.tags]):
+        return None  # it is meant for one node
+    able = {
+        node: one
+        for node, one in members.items()
+        if node not in tried and one.may_build(options.environment, now) and not one.why_unfit(options)
+    }
+    if any([one.could_run(options) for one in able.values()]):
+        return None
+    for node in job.history.nodes:
+        if node in able or not (node in members or node in tried or node == REUSED):
+            return node
+    return None
 
 
 def _last_resorts(job: Job, task: Task, workers: list[Worker]) -> list[Worker]:

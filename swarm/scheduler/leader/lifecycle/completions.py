@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.effects import Notify
-from swarm.core.ids import JobId, short
+from swarm.core.ids import NODE_ID_SIZE, JobId, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.components import Components
@@ -161,6 +161,7 @@ class Completions:
         elif started_attempt(fact):
             if fact.inputs_digest:  # else it says which attempt of a script has picked this graph up
                 job.note_attempt(task, started_attempt(fact))
+                job.history.note_node(fact.inputs_digest[:NODE_ID_SIZE])
         elif task.spec.options.validation is not None:
             self._validator.take(job, task, fact, False, now)
 

@@ -105,6 +105,7 @@ def take_failure(
         is_over = True
     elif failure.is_unmet_need() and _may_move_on(task, completion.node, failure, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]
+        task.build_error = failure.message if failure.is_failed_build() else ""
         is_over = False
     elif failure.is_refused_work() and completion.node not in (task.refusals or {}):
         task.refusals = {**(task.refusals or {}), completion.node: failure.message}

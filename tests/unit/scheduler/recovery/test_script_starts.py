@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swarm.scheduler.leader.status.job_rows import row_of
+from swarm.wire.facts import Failure
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL, LEVEL_FACT
-from swarm.wire.messages import KIND_SCRIPT
+from swarm.wire.messages import ERROR_TASK, KIND_SCRIPT
 from tests.unit.scheduler.scheduler_builder import ME, ONE, TWO, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
@@ -48,6 +49,25 @@ def test_a_restart_names_the_lost_node(has_new_leader):
         env.lose(ONE)
     env.wait(5.0)
     assert restarts(env) == [(2, "one went down or out of reach")]
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_it_waits_for_its_lost_node_if_no_other_gets_its_packages(has_new_leader):
+    env, _ = started([ME, TWO])
+    if has_new_leader:
+        env.lead()
+        env.join(ME, **{LEVEL_FACT: LEVEL})
+    else:
+        env.lose(TWO)
+        env.lose(ONE)
+    env.wait(5.0)
+    env.fail(env.take_given(1)[0], Failure(ERROR_TASK, "EnvironmentFailed", "no wheel of numpy", "", b""))
+    env.wait(3600.0)
+    assert not env.take_given()
+    assert "no wheel of numpy" in env.job().stall
+    env.join(ONE, **{LEVEL_FACT: LEVEL})
+    env.wait(5.0)
+    assert env.take_given(1)[0].node == ONE
 
 
 def test_a_retry_names_the_failure():

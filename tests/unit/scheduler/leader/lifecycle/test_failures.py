@@ -110,6 +110,39 @@ def test_an_environment_that_no_node_can_build_fails_the_task_with_the_reason(no
     assert (env.job().verdict, env.task(0).failure) == ("failed", NO_WHEEL)
 
 
+@pytest.mark.parametrize("is_built_there", [False, True])
+def test_tasks_that_no_node_can_build_wait_for_a_lost_one_that_has_run_their_job(is_built_there):
+    env = SchedulerEnv(2)
+    env.submit(bag(1, options=NUMPY))
+    env.fail(env.take_given(1)[0], NO_WHEEL)
+    (other,) = env.take_given(1)
+    assert other.node == ONE
+    env.lose(ONE)
+    env.wait(PAUSE_MAX_S)
+    assert not env.take_given()
+    assert "is away" in env.job().stall
+    env.join(ONE)
+    env.wait(5.0)
+    (given,) = env.take_given(1)
+    if is_built_there:
+        env.done(given)
+    else:
+        env.fail(given, NO_WHEEL)
+        env.fail(env.take_given(1)[0], NO_WHEEL)
+    assert env.job().verdict == ("done" if is_built_there else "failed")
+
+
+def test_a_task_for_one_node_waits_for_no_other():
+    env = SchedulerEnv(2)
+    env.join(ME, tags=["node=me"])
+    env.submit(part(task(options=TaskOptions(environment=b"numpy", tags=("node=me",))), task()))
+    own = next(given for given in env.take_given(2) if given.node == ME)
+    env.lose(ONE)
+    env.fail(own, NO_WHEEL)
+    env.fail(next(given for given in env.take_given() if given.order.task == 0), NO_WHEEL)
+    assert env.job().verdict == "failed"
+
+
 @pytest.mark.parametrize("has_started", [False, True])
 def test_only_a_process_that_has_started_spends_restarts_on_its_environment(has_started):
     env = SchedulerEnv(2)
