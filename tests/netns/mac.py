@@ -24,7 +24,7 @@ BUILD = Path(__file__).with_name("darwin") / "darwin_build.py"
 _TEMPORARY = "var/folders/k2/0123456789abcdefghijklmnop0gn/T"
 _PROGRAMS = {
     "pmset": "echo \"Now drawing from 'AC Power'\"",
-    "caffeinate": "exec sleep 3600",
+    "caffeinate": 'exec tail --pid="$3" -f /dev/null',  # -i -w PID
 }
 _ENTER = """
 own=$1; shift
