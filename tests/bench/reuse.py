@@ -16,6 +16,7 @@ from pathlib import Path
 
 from swarm.exec.isolation.usage import children_of
 from swarm.home.directory import running_pid
+from tests.bench.submitted_cpu import settled
 from tests.bench.submitted_graph import SCRIPT
 from tests.mesh_processes import Host, agreed_leader, finished, wait_for
 
@@ -100,10 +101,10 @@ def main(task_count: int = 10_000, rounds: int = 3) -> bool:
         seconds: dict[bool, list[float]] = {False: [], True: []}
         for _ in range(rounds):
             for is_reused, times in seconds.items():
-                began = cpu_s(host)
+                began = settled(lambda: cpu_s(host))
                 options = ["--reuse"] if is_reused else []
                 err = submit(SCRIPT, f"answer {task_count}", *options, "--", str(task_count))
-                times.append(cpu_s(host) - began)
+                times.append(settled(lambda: cpu_s(host)) - began)
                 assert (f"reused {task_count:,} of" in err) == is_reused, err
     first_s, rerun_s = map(statistics.median, seconds.values())
     print(f"first run {first_s:.2f} CPU s, rerun {rerun_s:.2f} CPU s: {rerun_s / first_s:.2f} times")

@@ -13,6 +13,7 @@ import contextlib
 import os
 import statistics
 import sys
+import time
 
 from tests.bench.submitted_graph import SCRIPT
 from tests.mesh_processes import Host, agreed_leader, wait_for
@@ -20,6 +21,7 @@ from tests.netns.groups import Group, parent_group
 from tests.terminals import on_terminal
 
 FEW = 10
+QUIET_SHARE = 0.05
 FUTURES = """
 import sys, swarm
 def empty(number):
@@ -47,6 +49,15 @@ SHAPES = {
 """The program, the arguments of Python that run it, and the number of its tasks."""
 
 
+def settled(read_cpu_s):
+    """Return a count of CPU seconds once it has nearly stopped: nodes tidy up and prepare after a job."""
+    before_s, now_s = -1.0, read_cpu_s()
+    while now_s - before_s > QUIET_SHARE:
+        time.sleep(1.0)
+        before_s, now_s = now_s, read_cpu_s()
+    return now_s
+
+
 class Installation:
     """Two nodes and a project, whose processes share a control group."""
 
@@ -71,11 +82,14 @@ class Installation:
             for number in range(file_count):
                 (folder / f"part{number // 100}").mkdir(exist_ok=True)
                 (folder / f"part{number // 100}/{number}.csv").write_text(f"{number}\n")
-        before_ns = int(self._usage.read_text())
+        before_s = self._used_s()
         command = [*host.prefix, host.python, *words, str(task_count)]
         code, shown = on_terminal(command, folder, host.nodes[0].home.root)
         assert (code, f"answer {task_count}" in shown) == (0, True), shown
-        return (int(self._usage.read_text()) - before_ns) / 1e9
+        return settled(self._used_s) - before_s
+
+    def _used_s(self):
+        return int(self._usage.read_text()) / 1e9
 
 
 def compare(meshes, shape, file_count, rounds):
