@@ -22,6 +22,7 @@ WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE, INVALID = OUTCOMES = (
 )
 _RESULTS_FOLDER = re.compile(r"/swarm-[a-z2-7]+(-failed|-partial)(/|$)")
 _ANNOUNCED_BACKUPS = re.compile(r"are kept in (swarm-[a-z2-7]+)/originals")
+_ANNOUNCED_ATTEMPTS = re.compile(r"(swarm-[a-z2-7]+)/attempts has each one unedited")
 
 
 class Run(NamedTuple):
@@ -64,6 +65,16 @@ def _backups(program, before, ran):
     }
 
 
+def _attempts(ran):
+    """Return the paths of the unedited outputs that swarm says it has saved for a resumed script."""
+    return {
+        name
+        for name in ran.files
+        for folder in _ANNOUNCED_ATTEMPTS.findall(ran.errors)
+        if re.search(rf"/{folder}(/attempts(/\d+\.stdout)?)?$", name)
+    }
+
+
 def _differences(program, before, local, ran):
     found = [f"exit code {ran.code}, not {local.code}"] * (ran.code != local.code)
     wanted, got = _lines(program, local.output), _lines(program, ran.output)
@@ -76,7 +87,7 @@ def _differences(program, before, local, ran):
         for one, other in odd[:1]
     ]
     own = {name: state for name, state in ran.files.items() if not _RESULTS_FOLDER.search(name)}
-    for name in _backups(program, before, ran):
+    for name in _backups(program, before, ran) | _attempts(ran):
         del own[name]
     return found + changes(local.files, own)
 

@@ -27,6 +27,10 @@ KEPT = {
     "errors": "your files are kept in swarm-a/originals",
     "files": LOCAL.files | {"job/swarm-a/originals/1.txt": ("-rw-r--r--", b"original")},
 }
+JOINED = {
+    "errors": "swarm-a/attempts has each one unedited",
+    "files": LOCAL.files | {"job/swarm-a/attempts/1.stdout": ("-rw-r--r--", b"")},
+}
 
 
 def test_seeds_give_valid_programs_that_their_lines_repeat():
@@ -83,6 +87,9 @@ def test_simplifying_ends_at_the_step_that_matters():
         ("submit truncate", KEPT, WITH_NODES),
         ("submit truncate", KEPT | {"errors": ""}, WRONG),
         ("submit truncate", KEPT | {"files": LOCAL.files | {"job/swarm-a/originals/1": ("-", b"")}}, WRONG),
+        ("submit read", JOINED, WITH_NODES),
+        ("submit read", JOINED | {"errors": ""}, WRONG),
+        ("submit read", JOINED | {"files": LOCAL.files | {"job/swarm-a/1.txt": ("-", b"")}}, WRONG),
         ("python truncate", KEPT, WRONG),
     ],
 )
