@@ -17,6 +17,8 @@ PASSED_MAX: Final = 16
 TRIAL_MIN_BYTES: Final = 200_000
 TRIAL_MAX_S: Final = 30.0
 """Bounds of an object that is copied to measure a link: its size, and its time at the assumed rate."""
+SECOND_TRIAL_MAX_S: Final = 0.5
+"""The first copy also opens a connection, which hides most of a fast link's rate. So a brief one follows."""
 RETRIAL_S: Final = 600.0
 RETRIAL_SHARE: Final = 0.1
 """A link that was not used for so long is measured again, by a copy that takes this share of that at most."""
@@ -33,6 +35,7 @@ class Fetcher:
     def __init__(self, transfers: Transfers) -> None:
         self._transfers: Final = transfers
         self._seen_at: Final[dict[NodeId, float]] = {}
+        self._was_tried_once: Final[dict[NodeId, bool]] = {}
         self._trial: tuple[NodeId, ObjectName] | None = None
         self.orders: Final[dict[NodeId, list[object]]] = {}
 
@@ -98,33 +101,40 @@ class Fetcher:
         if not plan.held or (self._trial is not None and transfers.find(self._trial[0], self._trial[1])):
             return
         best: Lane | None = None
+        most_bytes, power = 0.0, math.inf
         for lane in plan.lanes:
-            is_better = not lane.steps and lane.power > (0.0 if best is None else best.power)
-            if is_better and self._trial_s(lane.worker.node, now) > 0:
-                best = lane
+            node = lane.worker.node
+            if not lane.steps and lane.power > 0:
+                size_bytes = self._trial_s(node, now) * transfers.links.rate_bytes_s(node, False)
+                if size_bytes > most_bytes or (size_bytes == most_bytes and lane.power > power):
+                    best, most_bytes, power = lane, size_bytes, lane.power
         if best is None:
             return
-        task, node = next(iter(plan.held.values())).task, best.worker.node
-        most_bytes = self._trial_s(node, now) * transfers.links.rate_bytes_s(node, False)
+        for step in next(iter(plan.held.values())).lane.steps[:PASSED_MAX]:
+            is_fit = not best.worker.why_unfit(step.task.spec.options)
+            if is_fit and self._try_input(plan, best, step.task, most_bytes, now):
+                return
+
+    def _try_input(self, plan: Plan, lane: Lane, task: Task, most_bytes: float, now: float) -> bool:
+        """Copy an input of a task to measure the link of a lane; return whether one suits."""
+        transfers, node = self._transfers, lane.worker.node
         for position in range(0, min(len(task.spec.inputs), 2 * PASSED_MAX), 2):
             source, output = plan.job.tasks[task.spec.inputs[position]], task.spec.inputs[position + 1]
             if (
                 source.outputs is None
                 or source.is_at(node, output)
-                or not _may_fetch(plan, best, source, now)
+                or not _may_fetch(plan, lane, source, now)
             ):
                 continue
             size_bytes, holder = source.outputs[output].size, next(iter(source.holders))
-            if (
-                TRIAL_MIN_BYTES <= size_bytes <= most_bytes
-                and not best.worker.why_unfit(task.spec.options)
-                and transfers.can_send(holder, node, math.inf)
-            ):
+            if TRIAL_MIN_BYTES <= size_bytes <= most_bytes and transfers.can_send(holder, node, math.inf):
                 name = (plan.job.job, source.index, output)
+                self._was_tried_once[node] = node not in self._seen_at
                 self._seen_at[node], self._trial = now, (node, name)
                 transfers.links.doubt_upload(node)
                 self.begin(node, source, name, task, now)
-                return
+                return True
+        return False
 
     def _trial_s(self, node: NodeId, now: float) -> float:
         """Return how long a copy may take that measures a node's link now, 0 if none is due."""
@@ -134,7 +144,9 @@ class Fetcher:
         if node not in self._seen_at and node not in transfers.links.down:
             return TRIAL_MAX_S
         unused_s = now - max(self._seen_at.setdefault(node, now), transfers.received_at(node))
-        return RETRIAL_SHARE * unused_s if unused_s >= RETRIAL_S else 0.0
+        if unused_s >= RETRIAL_S:
+            return RETRIAL_SHARE * unused_s
+        return SECOND_TRIAL_MAX_S if self._was_tried_once.get(node) else 0.0
 
     def begin(self, node: NodeId, source: Task, name: ObjectName, consumer: Task, now: float) -> Flight:
         """Order a node to fetch an output of `source`, which some node holds, for the task `consumer`."""

@@ -172,6 +172,29 @@ def test_a_link_that_was_found_slow_is_measured_again():
     assert env.take_given(1)[0].node == ONE
 
 
+def test_a_link_is_measured_although_the_task_that_has_waited_longest_has_no_input():
+    env = mesh(speed=0.01)
+    env.submit(part(step("make", 1, 10**7), *[step("use", 5, inputs=[0])] * 2, step("other", 1)))
+    finish(env, env.take_given(1, ME)[0], 1, 10**7)
+    assert len(env.take(OBJECT_WANTED, ONE)) == 1
+
+
+@pytest.mark.parametrize(("first_s", "more"), [(0.2, 1), (5.0, 0)], ids=["fast", "slow"])
+def test_a_fast_link_is_measured_twice_because_the_first_copy_opens_the_connection(first_s, more):
+    env = mesh(speed=0.01)
+    makers = [step("make", 1, 10**7)] * 5
+    env.submit(part(*makers, *[step("use", 5, inputs=range(5))] * 2))
+    counts = []
+    for seconds in (first_s, 0.02, 0.02):
+        (maker,) = env.take_given(1, ME)
+        finish(env, maker, 1, 10**7)
+        counts.append(len(env.take(OBJECT_WANTED, ONE)))
+        env.wait(seconds)
+        if counts[-1]:
+            env.receive(ONE, OBJECT_COPIED, [[[JOB, maker.order.task, 0, DIGEST]]])
+    assert counts == [1, more, 0]
+
+
 def test_a_task_that_never_ends_keeps_no_other_waiting():
     env = mesh(speed=0.2)
     env.submit(part(step("a", 10), step("a", 10)))
