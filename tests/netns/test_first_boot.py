@@ -21,7 +21,7 @@ FILES = {
     "etc/group": "root:x:0:\ngpio:x:900:\nspi:x:901:\n",
     "etc/login.defs": "",
     "dev/null": "",
-    "opt": "in the way of the installation",
+    "opt/swarm": "in the way of the installation",
     "tools/systemctl": '#!/bin/sh\necho "$@" >>/systemctl.log\n',
     "tools/dpkg": "#!/bin/sh\n",
     "tools/apt-get": '#!/bin/sh\ncase "$*" in update*) test -e /online;; *unknown) exit 100;;\n'
@@ -37,7 +37,7 @@ exec chroot . sh -c "$1"
 def test_failed_steps_are_repeated_and_the_account_is_ready_for_use(tmp_path):
     yaml = pytest.importorskip("yaml")
     root = tmp_path / "root"
-    for name in ("boot", "etc/systemd/system", "var/lib", "tmp", "dev", "tools", "usr"):
+    for name in ("boot", "etc/systemd/system", "var/lib", "tmp", "dev", "tools", "usr", "opt"):
         (root / name).mkdir(parents=True)
     for name in ("bin", "sbin", "lib", "lib64"):
         (root / name).symlink_to(f"usr/{name}")
@@ -71,7 +71,7 @@ def test_failed_steps_are_repeated_and_the_account_is_ready_for_use(tmp_path):
 
     assert on_board(*yaml.safe_load((card / "user-data").read_text())["bootcmd"]) == 0
     assert (succeeds("install"), succeeds("packages")) == (False, False)
-    (root / "opt").rename(root / "online")
+    (root / "opt/swarm").rename(root / "online")
     log = card / "swarm/install.log"
     assert (succeeds("install"), succeeds("packages")) == (True, False), log.read_text()
     assert (root / "apt.log").read_text().split()[-1] == "openmpi-bin", "one failure stops no other package"
