@@ -165,8 +165,11 @@ def test_who_cannot_be_dialled_gets_the_key_awake_or_asleep(lab: Lab) -> None:
 
 
 def test_who_cannot_be_dialled_is_looked_after_through_another_node(lab: Lab) -> None:
-    a, _, hidden = Old(lab, "a", "b", "hidden").nodes
+    a, b, hidden = Old(lab, "a", "b", "hidden").nodes
+    hidden.kill()  # a new firewall also silences open streams, which takes as long to notice as `pause` waits
     lab.hosts[2].hide()
+    hidden.join()
+    wait_for(lambda: agreed_leader([a, b, hidden]), 90.0, "its return")
     client = a.ask("invite", {"client": True})["invitation"]
     there = ("--on", "hidden", "--json", "--home", str(a.home.root))
     assert finished_json(a.host.swarm("pause", *there))["mode"] == "never"
