@@ -24,6 +24,8 @@ def title(model):
     from shop.report import report
     return report(model)
 graph = networkx.DiGraph([("fit", "title")])
+# What only a task imports, and what it then reads, may count for the later tasks of its worker too.
+networkx.add_path(graph, ["fit", "late", "title"], order_only=True)
 for task in (fit, title, late):
     graph.add_node(task.__name__, task=task)
 with swarm.connect() as mesh:
