@@ -271,6 +271,8 @@ def test_an_error_has_its_own_class_and_attributes(mesh):
         assert "Traceback" in str(caught.value)
         assert type(caught.value.__cause__) is kind
         assert "Traceback" in "".join(traceback.format_exception(caught.value))
+        if kind is HTTPError:  # it is also a response, which Python wants closed
+            caught.value.close()
 
 
 @pytest.mark.parametrize("kind", [StopIteration, SystemExit, KeyboardInterrupt, swarm.TaskCancelled])
