@@ -11,7 +11,7 @@ from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL
 from swarm.wire.messages import COMPLETIONS, ESTIMATES, KIND_PROGRAM, OBJECT_COPIED, OBJECT_WANTED
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, part
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 DIGEST = bytes(16)
@@ -193,6 +193,19 @@ def test_a_fast_link_is_measured_twice_because_the_first_copy_opens_the_connecti
         if counts[-1]:
             env.receive(ONE, OBJECT_COPIED, [[[JOB, maker.order.task, 0, DIGEST]]])
     assert counts == [1, more, 0]
+
+
+def test_a_slow_link_that_no_input_can_measure_again_keeps_no_other_from_being_measured():
+    env = mesh(speed=0.02)
+    env.join(TWO, speed=0.01)
+    env.core.dispatcher.workers[TWO].level = LEVEL
+    env.submit(part(*[step("make", 1, 10**7)] * 3, *[step("use", 5, inputs=range(3))] * 2))
+    (maker,) = env.take_given(1, ME)
+    finish(env, maker, 1, 10**7)
+    assert len(env.take(OBJECT_WANTED, ONE)) == 1
+    env.wait(5.0)
+    env.receive(ONE, OBJECT_COPIED, [[[JOB, maker.order.task, 0, DIGEST]]])
+    assert len(env.take(OBJECT_WANTED, TWO)) == 1
 
 
 def test_a_task_that_never_ends_keeps_no_other_waiting():
