@@ -62,7 +62,7 @@ class Observations(NamedTuple):
     A path in the workspace is relative to its root, which is ".". Any other is absolute, as on the node.
 
     Attributes:
-        read: files that were opened for their content, run or renamed.
+        read: files that were opened for their content, run, renamed or given a hard link.
         listed: folders, with the names that the workspace gave them; none for a folder outside.
         tested: what was found by ``stat``, ``access`` and the like.
         missed: what was looked for and not found.

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, final
 from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, names_in, version_of
-from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
+from swarm.workspace.opens import CHANGE, CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
 from swarm.workspace.paths import BASE_PREFIXES, MADE_AS_PARENT, UNOBSERVED, quick_real_path, real_path
 from swarm.workspace.tracing.trace import Trace
 
@@ -32,6 +32,8 @@ _ASKED: Final = 1 << 14
 """A program that may do something else if the name exists has learnt that it does not."""
 _PARENT: Final = 1 << 15
 """It was missed on the way to making a folder in it, or an image of that name."""
+_OWN: Final = 1 << 16
+"""The task has removed it or made a link there, so the name has no content that the task was given."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)
@@ -90,6 +92,7 @@ class TaskObserver:
         self._root = f"{root}/"
         self._skipped = _VIRTUAL + (installation() if skipped is None else skipped)
         self._uses: dict[str, int] = {}
+        self._folders_with_links: tuple[str, ...] = (self._root,)
         self._layout, self._unobserved = layout or Layout(), -1
         self._uses_network, self._is_complete = False, True
 
@@ -104,7 +107,8 @@ class TaskObserver:
                 if self.is_full or request.pid != self._unobserved:
                     path = request.given or os.readlink(request.path[:-1])
                     is_above = not request.given and self._root[:-1].startswith(f"{path}/")
-                    self._add(path, _LISTED | _ABOVE * (is_above and not _is_of_executor(request.pid)))
+                    use = _LISTED | _ABOVE * (is_above and not _is_of_executor(request.pid))
+                    self._add(path, use, follows_link=True)
             elif request.given:
                 if request.given.endswith(UNOBSERVED):
                     self._unobserved = request.pid
@@ -117,15 +121,14 @@ class TaskObserver:
     def _note_path(self, request: Request) -> None:
         action, flags, path = request.action, request.flags, request.path
         given = request.used
+        makes_link = action == CHANGE and bool(flags & os.O_EXCL)
         use = _WRITTEN if flags & CHANGING_FLAGS or action == REMOVE else 0
-        if not use and self._is_skipped(given):
+        if not use and self._is_skipped(given) and not given.startswith(self._folders_with_links):
             return
-        if request.source and action == REMOVE:
+        if request.source:
+            taken = _READ | _WRITTEN | _REPLACED if action == REMOVE else _READ
             is_there = os.path.lexists(request.source)
-            self._add(
-                absolute(request.given_source, request.source),
-                _READ | _WRITTEN | _REPLACED if is_there else _MISSED,
-            )
+            self._add(absolute(request.given_source, request.source), taken if is_there else _MISSED)
         if given.endswith(MADE_AS_PARENT):
             use = _PARENT
         elif not os.access(path, os.F_OK):
@@ -133,6 +136,7 @@ class TaskObserver:
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
             use |= _EMPTIED * bool(flags & os.O_TRUNC or request.source)
             use |= _NEW_FOLDER if request.makes_folder else 0
+            use |= _OWN if makes_link else 0
             use |= _UPDATED if flags & (os.O_ACCMODE | os.O_TRUNC | os.O_EXCL) == os.O_RDWR else 0
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
                 parent = os.path.dirname(absolute(given, path))
@@ -152,12 +156,23 @@ class TaskObserver:
         is_test = use & _MISSED or (use & _CREATED and flags & os.O_EXCL and not request.makes_folder)
         if is_test and whole.startswith(self._root) and not only_overwrites(request.pid):
             use |= _ASKED
-        self._add(whole, use)
+        self._add(whole, use, request.follows_links and not flags & os.O_EXCL)
+        if makes_link and not whole.startswith(self._folders_with_links):
+            self._folders_with_links += (os.path.join(os.path.dirname(whole), ""),)
 
     def _is_skipped(self, path: str) -> bool:
         return path.startswith(self._skipped) and not f"{path}/".startswith(self._root) and "/../" not in path
 
-    def _add(self, path: str, use: int) -> None:
+    def _add(self, path: str, use: int, follows_link: bool = False) -> None:
+        """Record a use of a path and of where it leads now. The task may remove or change the link later."""
+        self._record(path, use)
+        if path.startswith(self._folders_with_links):
+            folder, last = (path, "") if follows_link else os.path.split(path)
+            target = os.path.normpath(os.path.join(quick_real_path(folder), last))
+            if target != path:
+                self._record(target, use)
+
+    def _record(self, path: str, use: int) -> None:
         if self._is_skipped(f"{path}/"):
             use &= 0 if path.startswith(_VIRTUAL) else _WRITTEN
         if use and "/__pycache__" not in path:
@@ -167,7 +182,7 @@ class TaskObserver:
                 use |= _SOUGHT
             if use & _READ and before & (_CREATED | _UPDATED) == _CREATED:
                 use |= _READ_BACK
-            if before & _EMPTIED and not self.is_full:  # it finds only what it has written
+            if before & (_EMPTIED | _OWN) and not self.is_full:  # it finds only what it has written
                 use &= ~(_READ | _TESTED)
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
             self.has_news |= self._is_partial or bool(
@@ -276,6 +291,11 @@ class TaskObserver:
 
 def _use_of_existing(request: Request) -> int:
     action, flags = request.action, request.flags
+    if action == REMOVE and not request.source:
+        may_remove = os.access(os.path.dirname(request.path), os.W_OK)
+        return _TESTED | _REPLACED | _OWN * may_remove
+    if request.name == "link":
+        return _READ
     if action not in (OPEN, RUN) or flags & _WITHOUT_CONTENT:
         return (_EMPTIED if request.source else _TESTED) | _REPLACED * (action == REMOVE)
     if flags & os.O_TRUNC:

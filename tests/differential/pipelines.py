@@ -129,6 +129,10 @@ SCRATCH = {
         Stage("writer", "sleep $NAP; rm -f tmp; cp src/1.in tmp; cat tmp"),
         Stage("other", f"{_FILTER} < src/settings > tmp; cat tmp; echo draft"),
     ],
+    "linked": [
+        Stage("writer", "ln -s src/1.in tmp; cat tmp; rm tmp"),
+        Stage("other", f"ln -s src tmp; {_FILTER} < tmp/settings; rm tmp; echo draft"),
+    ],
 }
 """Unordered stages leave a file that no other reads. That of the later one stays, whichever ends last."""
 

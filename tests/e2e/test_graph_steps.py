@@ -328,6 +328,76 @@ def test_commands_that_each_write_and_read_a_scratch_file_work_also_a_second_tim
         assert sorted(run("submit", "--workspace", "flow.json").stdout.split()) == ["1", "2", "3", "4"]
 
 
+@pytest.mark.parametrize(
+    "making",
+    [
+        "rm -f tmp; cp {} tmp",
+        "rm -f tmp; cat {} >> tmp",
+        "rm -f tmp; touch tmp; cat {} 1<> tmp",
+        "install {} tmp",
+        "tar -cf - --transform 's/.*/tmp/' {} | tar -xf -",
+        "rm -f tmp; ln {} tmp",
+        "rm -f tmp; ln -s {} tmp",
+        "ln -sf {} tmp",
+    ],
+)
+@pytest.mark.parametrize("is_map", [False, True], ids=["graph", "map"])
+def test_a_scratch_file_that_is_removed_and_made_anew_is_the_task_s_own(making, is_map):
+    line, inputs = f"{making}; cat tmp", ["data/a.txt", "data/d.txt"]
+    words = ["submit", flow(step("items", line, for_each=inputs))]
+    if is_map:
+        words = ["map", *inputs, "--", "sh", "-c", line.replace("{}", "$1"), "sh", "{}"]
+    for _ in range(2):
+        assert sorted(run(*words).stdout.split()) == ["a", "d"]
+
+
+def test_a_file_that_is_read_before_it_is_made_anew_is_no_scratch_file():
+    Path("tmp").write_text("old")
+    flow(step("items", "cat tmp; rm tmp; cp {} tmp; cat tmp", for_each=["data/a.txt", "data/d.txt"]))
+    assert [edge["file"] for edge in run("submit", "--json", "flow.json", code=1)["missing_edges"]] == ["tmp"]
+
+
+THROUGH_LINKS = {
+    "removed": "ln -s data/a.txt tmp; cat tmp; rm tmp",
+    "renamed": "ln -s data/a.txt new; mv new tmp; cat tmp",
+    "replaced": "ln -s data/a.txt tmp; cat tmp; ln -sf data/d.txt tmp",
+    "folder": "ln -s data tmp; cat tmp/a.txt; rm tmp",
+    "temporary": 'at=$(mktemp -d); ln -s "$PWD/data/a.txt" "$at/in"; cat "$at/in"; rm -r "$at"',
+    "inherited": "cat given; rm given",
+    "hard": "ln data/a.txt tmp; cat tmp; rm tmp",
+}
+
+
+def flow_through_link(kind, *others):
+    Path("reader").write_text(THROUGH_LINKS[kind])
+    return flow(step("link", "ln -s data/a.txt given"), step("read", "sh reader > copy", "link"), *others)
+
+
+@pytest.mark.parametrize("kind", THROUGH_LINKS)
+def test_a_step_runs_again_if_a_file_has_changed_that_it_read_through_a_link(kind):
+    run("submit", flow_through_link(kind))
+    for name in ("tmp", "given"):
+        Path(name).unlink(missing_ok=True)
+    Path("data/a.txt").write_text("edited\n")
+    run("submit", "--reuse", "flow.json")
+    assert text("copy") == "edited\n"
+
+
+@pytest.mark.parametrize("kind", ["removed", "folder", "temporary"])
+def test_a_map_runs_again_if_a_file_has_changed_that_it_read_through_a_link(kind):
+    Path("reader").write_text(THROUGH_LINKS[kind])
+    for content in ("first\n", "edited\n"):
+        Path("data/a.txt").write_text(content)
+        assert run("map", "--reuse", "data/d.txt", "--", "sh", "reader", "{}").stdout == content
+
+
+@pytest.mark.parametrize("kind", THROUGH_LINKS)
+def test_a_link_hides_no_missing_edge(kind):
+    flow_through_link(kind, step("write", "echo new > data/a.txt"))
+    report = run("submit", "--json", "flow.json", code=1)
+    assert report["missing_edges"] == [{"steps": ["read", "write"], "file": "data/a.txt"}]
+
+
 @pytest.mark.gate
 def test_files_that_steps_pass_outside_the_workspace_fail_the_job(tmp_path):
     flow(

@@ -440,6 +440,42 @@ def test_a_task_with_a_graph_uses_what_it_reads_and_not_what_its_planner_compare
     assert run({"which": "new"}, PARENT + writer)[0] == "b2\n"
 
 
+@pytest.mark.parametrize("options", [[], UNTRACED], ids=["traced", "untraced"])
+@pytest.mark.parametrize("place", ["'.'", "None"], ids=["in the project", "temporary"])
+def test_what_a_function_uses_through_a_link_that_it_removes_counts(project, place, options):
+    body = f"""
+        import os, tempfile
+        def staged():
+            with tempfile.TemporaryDirectory(dir={place}) as folder:
+                link = Path(folder, "link")
+                link.symlink_to(Path("data").resolve())
+                return (link / "rate").read_text() + str(len(os.listdir(link)))
+        add("staged", staged)
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE)})
+    for files, wanted in [({"data/rate": "a"}, "a1"), ({"data/rate": "b"}, "b1"), ({"data/new": ""}, "b2")]:
+        project.write(files)
+        assert project.run("submit", "--reuse", *options, "dag.py").out == f"{wanted}\n"
+
+
+@pytest.mark.parametrize("options", [[], UNTRACED], ids=["traced", "untraced"])
+def test_a_file_that_a_function_reads_through_a_hard_link_counts(project, options):
+    body = """
+        import os
+        def staged():
+            os.link("rate", "link")
+            text = Path("link").read_text()
+            os.remove("link")
+            return text
+        add("staged", staged)
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE)})
+    for rate in "12":
+        project.write({"rate": rate})
+        os.utime(project.folder / "rate", (10**9, 10**9))
+        assert project.run("submit", "--reuse", *options, "dag.py").out == f"{rate}\n"
+
+
 def test_a_cache_without_a_frame_of_its_own_keeps_a_file_for_later_tasks(project):
     body = """
         import helpers

@@ -49,6 +49,8 @@ SHRUNK = (
     "mended/recycled/fork exit-status:beside-absolute:rare",
     "detached/loop print-table write:ignored +offline",
     "flow/split/new-input write chmod-folder",
+    "flow/scratch/setting read",
+    "flow/linked/input read",
 )
 """Programs that swarm once got wrong."""
 SCRIPTS = (
