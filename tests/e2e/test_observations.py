@@ -116,7 +116,7 @@ def test_the_client_finds_the_observations_that_no_longer_hold(laptop, monkeypat
             patch.setattr(
                 os, real.__name__, lambda at, real=real, **more: touched.append(at) or real(at, **more)
             )
-        assert seen.conflicts(laptop.project) == ["absent", "d", "link", "read", "tested"]
+        assert seen.conflicts(laptop.project) == ["absent", "d", "link", "read", "target", "tested"]
     assert 5 <= len(touched) < 100
 
 
