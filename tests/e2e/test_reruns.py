@@ -294,7 +294,7 @@ def test_a_detached_spark_program_frees_the_cores_of_its_first_run(
 ) -> None:
     pytest.importorskip("pyspark")
     shared = tmp_path
-    (host.folder / "job.py").write_text(SPARK.replace("sys.argv[1]", repr(str(shared))))
+    (host.folder / "job.py").write_text(SPARK.replace("SHARED", str(shared)))
     home = {"SWARM_HOME": str(nodes[0].home.root)}
     job = finished_well(host.swarm("spark-submit", "--detach", "job.py", environment=home)).strip()
     wait_for((shared / "stage").exists, ENDED_S, "the first task")
