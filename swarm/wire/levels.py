@@ -12,9 +12,10 @@ from __future__ import annotations
 from typing import Final
 
 LEVEL_0_10: Final = 10
-LEVEL: Final = LEVEL_0_10
+LEVEL_0_11: Final = 11
+LEVEL: Final = LEVEL_0_11
 """The level of this build."""
-OLDEST_LEVEL: Final = 9
+OLDEST_LEVEL: Final = 10
 """A member below it gets no work, and clients begin no job beside it: `swarm.client.connection.old_nodes`."""
 
 LEVEL_FACT: Final = "level"
