@@ -1,5 +1,6 @@
 """Edges with `each=True`, on one real node."""
 
+import itertools
 import json
 import re
 import shutil
@@ -124,11 +125,35 @@ def test_a_failed_item_is_named_or_allowed(mesh):
 
 
 @pytest.mark.parametrize(
-    ("items", "words"), [("text", "needs a list"), (None, "None"), (range(10**12), "250,000 items")]
+    ("items", "words"),
+    [
+        ("text", "needs a list"),
+        (None, "None"),
+        (range(10**12), "250,000 items"),
+        (range(10**30), "250,000 items"),
+    ],
 )
 def test_what_cannot_fan_out_is_refused(mesh, items, words):
     with pytest.raises(swarm.TaskError, match=words):
         mesh.run_graph(chain(lambda: items, str)).result(60)
+
+
+@pytest.mark.parametrize("work", [{"task": abs}, {"command": "echo {}"}])
+@pytest.mark.parametrize("items", [range(10**9), range(10**30), itertools.count()])
+def test_too_many_known_items_are_refused_before_they_are_listed(mesh, work, items):
+    graph = networkx.DiGraph()
+    graph.add_node("size", for_each=items, **work)
+    with pytest.raises(GraphError, match=r"'size'.*250,000 items"):
+        mesh.run_graph(graph)
+
+
+def test_too_many_pairs_of_a_file_and_a_value_are_refused(mesh):
+    for number in range(300):
+        Path(f"{number}.txt").touch()
+    graph = networkx.DiGraph()
+    graph.add_node("pairs", command="echo {1} {2}", for_files="*.txt", for_each=range(1000))
+    with pytest.raises(GraphError, match=r"'pairs'.*250,000 items"):
+        mesh.run_graph(graph)
 
 
 def test_two_lists_are_not_paired(mesh):

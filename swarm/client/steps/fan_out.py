@@ -13,7 +13,7 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final
 
-from swarm.client.jobs.building.item_attributes import patterns_of, values_of
+from swarm.client.jobs.building.item_attributes import check_count, patterns_of, values_of
 from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Call, Program
@@ -61,6 +61,7 @@ def fan_out(
         return [(work, order)]
     order = order._replace(for_files=patterns)
     files = [checked_text(name, "the file") for name in find(patterns)] if patterns else []
+    check_count(len(files) * len(values))
     rows = rows_of(files, values)
     # An item's task does not tell its position, so a new item leaves the keys of the others as they are.
     names = [row[0].text if files else "" for row in rows]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
-from swarm.client.jobs.building.item_attributes import patterns_of, values_of
+from swarm.client.jobs.building.item_attributes import listed, patterns_of, values_of
 from swarm.client.jobs.futures import Future
 from swarm.client.specs.groups import Group, Members
 from swarm.client.specs.options import at_level, changed, make_options
@@ -257,7 +257,8 @@ class GraphFanOuts:
             return self._add_split(task, splitting.split_files, (patterns,), waits)
         if isinstance(given, str | bytes | os.PathLike) or not hasattr(given, "__iter__"):
             values_of(task.attributes)  # which says what is wrong
-        values = given if isinstance(given, Mapping | set | frozenset) else list(given)
+        items = listed(given)
+        values = given if isinstance(given, Mapping | set | frozenset) else items
         return self._add_split(task, splitting.split, (values,), waits)
 
     def _add_split(

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import codecs
 import contextlib
 import datetime
 import glob
 import itertools
 import os
 import posixpath
+import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from numbers import Number
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -33,6 +35,7 @@ _FEW: Final = 1_000
 _ROOM_OF_FEW: Final = 1024 * 1024
 _ROOM: Final = 24 * 1024 * 1024
 """For the contents of a table, which the leader keeps in memory."""
+_LINE: Final = re.compile(rb"[^\r\n]+")
 _SCALARS: Final = (str, Number, os.PathLike, datetime.date, type(None))
 
 
@@ -84,8 +87,8 @@ def split(value: object, source: str) -> Split:
 
 def split_lines(printed: bytes, source: str) -> Split:
     """Do :func:`split` with the lines that a command has printed, apart from empty ones."""
-    lines = printed.removeprefix(b"\xef\xbb\xbf").splitlines()
-    return split([os.fsdecode(line) for line in lines if line], source)
+    lines = _LINE.finditer(printed, len(codecs.BOM_UTF8) if printed.startswith(codecs.BOM_UTF8) else 0)
+    return split((os.fsdecode(line[0]) for line in lines), source)
 
 
 def split_files(patterns: Sequence[str], source: str) -> Split:
@@ -134,8 +137,12 @@ def concatenate(keys: list[Any] | int, results: Sequence[Any]) -> bytes:
 
 
 def _limited(value: Iterable[Any], source: str) -> list[Any]:
-    items = list(itertools.islice(value, ITEMS_MAX + 1))
-    if len(items) > ITEMS_MAX:
+    try:
+        is_too_long = isinstance(value, Sized) and len(value) > ITEMS_MAX
+    except OverflowError:  # a range may be longer than a length
+        is_too_long = True
+    items = [] if is_too_long else list(itertools.islice(value, ITEMS_MAX + 1))
+    if is_too_long or len(items) > ITEMS_MAX:
         why = f"{source!r} has more than {ITEMS_MAX:,} items, which is the limit of a fan-out"
         raise wrong(sendable(f"{why}; let each item be a list of several"))
     return items
