@@ -969,6 +969,10 @@ class Mesh:
         """
         return self.run_trio(lambda: self.engine.results.fetch(job, task, output))
 
+    def download_output(self, job: bytes, task: int, output: int, path: Path) -> None:
+        """Make a new file of a result of any job; raises as :meth:`fetch_output`, and OSError."""
+        self.run_trio(lambda: self.engine.results.download(job, task, output, path))
+
     def wait_accepted(self, job: ClientJob) -> None:
         """Wait until a complete job is on the disks of its keepers; from then on the mesh answers for it.
 

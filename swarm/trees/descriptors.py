@@ -27,6 +27,7 @@ from swarm.trees.mappings import note_mappings, was_mapped
 Inode: TypeAlias = tuple[int, int]
 """The device and the number of a file."""
 
+_PIECE_BYTES: Final = 256 * 1024
 _PROBED_MAX: Final = 65536
 _SCAN_SHARE: Final = 0.02
 """Of the time, while files without locks are read one after the other."""
@@ -120,6 +121,18 @@ def appending(path: Path | str) -> Iterator[io.FileIO]:
         io.FileIO(descriptor, "a", closefd=False) as file,
     ):
         yield file
+
+
+def contains(path: Path, mark: bytes, start: int = 0) -> bool:
+    """Return whether a file of any size has some bytes from an offset on; raises OSError."""
+    window = b""
+    with path.open("rb") as file:
+        file.seek(start)
+        while piece := file.read(_PIECE_BYTES):
+            window = window[-len(mark) :] + piece
+            if mark in window:
+                return True
+    return False
 
 
 def read_bytes(path: Path | str) -> bytes:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
-import mmap
 import os
 import stat
 import time
@@ -13,6 +12,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final, final
 
+from swarm.trees.descriptors import contains
 from swarm.workspace.errors import Outdated, Refused
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.manifest import Entry
@@ -155,12 +155,11 @@ class Confinement:
                 raise Refused(f"it makes {name!r}, which cannot be sent back")
             if stat.S_ISREG(mode) and os.stat(path).st_nlink > 1:
                 raise Refused(f"it writes {name!r}, which is a hard link")
-            if stat.S_ISREG(mode) and os.path.getsize(path) > start:
-                with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-                    marks = (Path(self._tree.root).parent.name, *temporary)  # pickle splits a `Path`
-                    if any([data.find(os.fsencode(one), start) >= 0 for one in marks]):
-                        raise Refused(f"it writes an absolute path into {name!r}")
-                    return len(data) - start
+            if stat.S_ISREG(mode) and (size := os.path.getsize(path)) > start:
+                marks = (Path(self._tree.root).parent.name, *temporary)  # pickle splits a `Path`
+                if any([contains(Path(path), os.fsencode(mark), start) for mark in marks]):
+                    raise Refused(f"it writes an absolute path into {name!r}")
+                return size - start
         return 0
 
     def _judge_network(self, request: Request) -> None:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import mmap
 import os
-import shutil
 import threading
-import weakref
 from pathlib import Path
 from typing import Final, final
 
-from swarm.trees.descriptors import reading
+from swarm.trees.descriptors import contains, reading
+from swarm.trees.spools import spool_folder
 from swarm.wire.facts import digest_of
 from swarm.workspace.manifest import Entry
 from swarm.workspace.packs import recipe_of
@@ -48,11 +46,8 @@ class ContentSource:
     """
 
     def __init__(self) -> None:
-        import tempfile  # nodes import this module for its topics
-
         # No workspace lists this name, so the spool is not copied into itself if TMPDIR is in one.
-        self.folder: Final = Path(tempfile.mkdtemp(prefix=".swarm-files-"))
-        weakref.finalize(self, _remove, self.folder, os.getpid())
+        self.folder: Final = spool_folder(self, ".swarm-files-")
         self.recipes: Final[dict[tuple[object, ...], bytes]] = {}
         self._spool = str(self.folder / "kept")
         self._places: dict[bytes, list[tuple[str, int, int]]] = {}
@@ -74,13 +69,8 @@ class ContentSource:
 
     def has_text(self, text: str) -> bool:
         """Return whether a file that was kept contains a text."""
-        with (
-            contextlib.suppress(OSError, ValueError),
-            self._lock,
-            open(self._spool, "rb") as spool,
-            mmap.mmap(spool.fileno(), 0, access=mmap.ACCESS_READ) as content,
-        ):
-            return content.find(os.fsencode(text)) >= 0
+        with contextlib.suppress(OSError), self._lock:
+            return contains(Path(self._spool), os.fsencode(text))
         return False
 
     def recipe(self, name: str, path: str, size: int, mtime_ns: int, stamp: int) -> bytes:
@@ -108,8 +98,3 @@ class ContentSource:
                     if digest_of(chunk := file.read(size)) == digest:
                         return chunk
         return b""
-
-
-def _remove(folder: Path, owner: int) -> None:
-    if os.getpid() == owner:
-        shutil.rmtree(folder, ignore_errors=True)

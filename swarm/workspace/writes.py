@@ -8,16 +8,15 @@ import shutil
 import stat
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple, final
+from typing import NamedTuple, final
 
 from swarm.formats.machine_code import is_only_for_debuggers
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
+from swarm.trees.descriptors import contains
 from swarm.trees.layout import Layout
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, UNOBSERVED, UNOBSERVED_NEW, Original
 from swarm.workspace.paths import Relocation
 from swarm.workspace.tree import LOCKED, Changes, Tree
-
-_PIECE_BYTES: Final = 256 * 1024
 
 
 class Notes(NamedTuple):
@@ -206,13 +205,6 @@ class Writes:
         place = self._target / self._rename(name)
         place.parent.mkdir(parents=True, exist_ok=True)
         return place
-
-
-def contains(path: Path, mark: bytes) -> bool:
-    """Return whether a file has some bytes; raises OSError."""
-    with path.open("rb", 0) as file:
-        starts = range(0, path.stat().st_size, _PIECE_BYTES)
-        return any(mark in os.pread(file.fileno(), _PIECE_BYTES + len(mark), at) for at in starts)
 
 
 def written_so_far(tree: Tree, tails: Path) -> dict[str, Written | None]:

@@ -74,7 +74,7 @@ if __name__ == "__main__":
     with multiprocessing.Pool(1) as pool:
         pool.apply(work.work)
 """,
-    "flow.toml": '[tasks.work]\ncommand = "python3 work.py"\n',
+    "flow.toml": '[[tasks]]\nid = "work"\ncommand = "python3 work.py"\n',
 }
 KINDS = {
     "script": ["swarm submit work.py"],

@@ -21,7 +21,7 @@ MESH_INTERNALS = {
     "allow_groups", "close_in_session", "fetch", "fetch_blocking", "fetch_output", "follow", "follow_job",
     "for_each", "in_callers_folder", "is_running", "open", "run_trio", "sent_modules", "serve", "start_job",
     "wait_accepted", "wait_copied", "environment_for", "folder_as_now", "process_environment",
-    "use_workspace",
+    "use_workspace", "download_output",
 }  # fmt: skip
 """The methods by which the parts of the client call each other."""
 

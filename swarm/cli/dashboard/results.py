@@ -172,7 +172,7 @@ def _save(mesh: Mesh, job: str, task: str, root: Path, only_files: bool = False)
     else:
         others = [list(filter(_is_file, results)) for results in tasks] if only_files else tasks
     for results in filter(None, others):
-        saved.save([result.fetched(mesh) for result in results])
+        saved.save([result.fetched(mesh, is_lazy=True) for result in results])
     if row["state"] in _UNFINISHED and not task:
         fetch_failed_files(mesh, job, root, is_quiet=True)
     for link in [path for path in root.rglob("*") if path.is_symlink()]:  # never send this machine's files

@@ -87,7 +87,7 @@ class Jobs:
         place = folder.folder_of(results[0].order, results[0].name)
         with self._lock:
             if place not in self._saved:
-                folder.save([result.fetched(self._mesh) for result in results])
+                folder.save([result.fetched(self._mesh, is_lazy=True) for result in results])
                 place.mkdir(parents=True, exist_ok=True)
                 self._saved.append(place)
                 if len(self._saved) > SAVED_TASKS_MAX:

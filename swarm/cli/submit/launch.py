@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import time
-from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
@@ -367,6 +367,14 @@ class _InOrder:
             )
             self._saved[task] = results[0].data if is_listed else self._job.table.bare.peek(task)
 
+    def _stored_stdout(self, task: int, size: int) -> Iterable[bytes]:
+        from swarm.client.jobs.downloads import PIECE_BYTES, Downloads  # most tasks print little
+
+        if size <= PIECE_BYTES:
+            return [self._job.fetch_blocking(task, 0, None)]
+        downloads = Downloads(self._job.mesh)
+        return downloads.pieces(downloads.fetch(self._job.job, task, 0))
+
     def step(self, follower: Follower, delivery: Delivery | None = None) -> None:
         """Print what is due. If files are saved, a task's come first: they may be lost and made again."""
         from swarm.client.jobs.task_errors import PRINTED_ATTRIBUTE
@@ -384,8 +392,8 @@ class _InOrder:
             if not isinstance(outcome, Exception):
                 follower.map_output.take_stdout(task)
                 data = outcome.data if saved is None else saved
-                data = job.fetch_blocking(task, 0, None) if data is None else data
-                self._terminal.write(1, data)
+                for piece in self._stored_stdout(task, outcome.size) if data is None else [data]:
+                    self._terminal.write(1, piece)
                 continue
             follower.drain()  # the output that came just before the failure
             data = follower.map_output.take_stdout(task)

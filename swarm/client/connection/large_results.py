@@ -9,10 +9,12 @@ crosses the network only once. A result of medium size brings along others that 
 from __future__ import annotations
 
 import contextlib
+import io
 import math
 from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from types import NoneType
-from typing import Any, Final, NamedTuple, TypeAlias, final
+from typing import IO, Any, Final, NamedTuple, TypeAlias, final
 
 import trio
 
@@ -23,7 +25,7 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.futures import Future
 from swarm.core.errors import ConnectionLost, ProtocolError, TransportError
 from swarm.core.ids import DIGEST_SIZE, GATHERED, Address, JobId, NodeId, ObjectName, short
-from swarm.formats.keyed_digests import has_digest
+from swarm.formats.keyed_digests import ObjectHash
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_SLICE
@@ -51,6 +53,23 @@ class _Found(NamedTuple):
     holders: list[NodeId]
     lacks_copy: bool
     is_freed: bool
+
+
+class _Request(NamedTuple):
+    """A result that is wanted.
+
+    Attributes:
+        nearby: futures of its job whose results may come along.
+        path: the file that it is to become, if it is too large for a batch; None to have it in memory.
+    """
+
+    name: ObjectName
+    nearby: Sequence[Future[Any]] = ()
+    path: Path | None = None
+
+
+_Fetched: TypeAlias = tuple[bytes | None, int]
+"""The bytes of a result, or None if they are in the file of the request, and its encoding."""
 
 
 @final
@@ -97,33 +116,43 @@ class LargeResults:
             Refused: the mesh does not have it, or it cannot be brought here.
             ConnectionLost: the session has ended.
         """
-        name = (job, task, output)
+        data, encoding = await self._fetch(_Request((job, task, output), nearby))
+        assert data is not None, "it was not asked for as a file"
+        return data, encoding
+
+    async def download(self, job: JobId, task: int, output: int, path: Path) -> None:
+        """Make a new file of a result, which need not fit in memory; raises as :meth:`fetch`, and OSError."""
+        data, _ = await self._fetch(_Request((job, task, output), path=path))
+        if data is not None:
+            await trio.Path(path).write_bytes(data)
+
+    async def _fetch(self, request: _Request) -> _Fetched:
+        job, task, _ = request.name
         give_up_at = trio.current_time() + PATIENCE_S
         tries = 0
         while True:
             tries += 1
             try:
-                return await self._fetch_direct(name, nearby) or await self._fetch_attached(name)
+                return await self._fetch_direct(request) or await self._fetch_attached(request)
             except Refused as error:
                 is_late = trio.current_time() >= give_up_at and tries >= TRIES_MIN
                 if error.code != CODE_NO_MESH or (is_late and (is_segment(task) or not self._is_coming(job))):
                     raise
             await trio.sleep(PAUSE_S)
 
-    async def _fetch_direct(
-        self, name: ObjectName, nearby: Sequence[Future[Any]]
-    ) -> tuple[bytes, int] | None:
+    async def _fetch_direct(self, request: _Request) -> _Fetched | None:
         """Return a result from the nodes that have it, None when none of them gives it to this client."""
         if trio.current_time() < self._apart_until_s:
             return None
+        name = request.name
         found = await self._ask_for("locate", name)
         if found.data is not None:
             return found.data, found.encoding
         if found.is_freed and name[2] < GATHERED:
-            return await self._fetch_cached(name[0], found)
+            return await self._fetch_cached(request, found)
         if self.own_store is not None and found.lacks_copy and self._session.node not in found.holders:
             with contextlib.suppress(Refused):  # its store may be full
-                return await self._fetch_attached(name)
+                return await self._fetch_attached(request)
         places = self._addresses()
         holders = sorted(found.holders, key=lambda node: node != self._session.node)
         sources = [(node, [places[node]]) for node in holders if node in places]
@@ -131,7 +160,7 @@ class LargeResults:
             return None
         is_here = False
         try:
-            data = await self._fetch_from(sources, name, found, nearby)
+            data = await self._fetch_from(sources, request, found)
             is_here = True
         except TransportError:
             return None
@@ -145,26 +174,46 @@ class LargeResults:
         addresses[self._session.node] = self._attached()
         return addresses
 
-    async def _fetch_cached(self, job: JobId, found: _Found) -> tuple[bytes, int] | None:
+    async def _fetch_cached(self, request: _Request, found: _Found) -> _Fetched | None:
         """Return a result that its job has freed, if some node's cache has it; the leader does not know."""
-        target = f"/cached/{short(job)}.{found.digest.hex()}"
+        target = f"/cached/{short(request.name[0])}.{found.digest.hex()}"
         for node, address in self._addresses().items():
-            data = bytearray()
-            with contextlib.suppress(TransportError, ProtocolError):
-                async with self._transport.objects.request((node, [address]), "GET", target, []) as http:
-                    if http.status == 200:
-                        await http.receive_body(data.extend, found.size)
-            if has_digest(content := bytes(data), found.digest):
-                return content, found.encoding
+            with io.BytesIO() if request.path is None else request.path.open("wb") as file:
+                if await self._copy_cached(node, address, target, found, file):
+                    return (file.getvalue() if isinstance(file, io.BytesIO) else None), found.encoding
+            if request.path is not None:
+                request.path.unlink()
         return None
 
-    async def _fetch_from(
-        self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[Future[Any]]
-    ) -> bytes:
-        """Return a result from its holders; TransportError when none gives it."""
-        if self.own_store is not None and sources[0][0] == self._session.node and name[2] < GATHERED:
-            if (data := await self.own_store.get(name, found.digest, found.size)) is not None:
-                return data
+    async def _copy_cached(
+        self, node: NodeId, address: Address, target: str, found: _Found, file: IO[bytes]
+    ) -> bool:
+        """Write what a node has cached into a file, and return whether that is the result."""
+        digest = ObjectHash(found.digest)
+
+        def write(piece: memoryview) -> None:
+            digest.update(piece)
+            file.write(piece)
+
+        with contextlib.suppress(TransportError, ProtocolError):
+            async with self._transport.objects.request((node, [address]), "GET", target, []) as http:
+                if http.status == 200:
+                    await http.receive_body(write, found.size)
+        return digest.digest() == found.digest
+
+    async def _fetch_from(self, sources: Sources, request: _Request, found: _Found) -> bytes | None:
+        """Return a result from its holders, as in `_Fetched`; TransportError when none gives it."""
+        name, nearby, path = request
+        own_store = self.own_store if sources[0][0] == self._session.node and name[2] < GATHERED else None
+        if path is not None and found.size > MEDIUM_BYTES_MAX:
+            if own_store is None or not await own_store.download(name, found.digest, found.size, path):
+                await self._transport.download(name, found.digest, found.size, sources, path)
+            return None
+        if (
+            own_store is not None
+            and (data := await own_store.get(name, found.digest, found.size)) is not None
+        ):
+            return data
         if found.size <= MEDIUM_BYTES_MAX and name[2] < GATHERED:
             others = self._chosen(name, nearby)
             wanted = {name: found.digest} | {other: output.digest for other, _, output in others}
@@ -210,8 +259,9 @@ class LargeResults:
             self._apart_until_s = trio.current_time() + self._apart_s
             self._apart_s = min(2 * self._apart_s, APART_MAX_S)
 
-    async def _fetch_attached(self, name: ObjectName) -> tuple[bytes, int]:
+    async def _fetch_attached(self, request: _Request) -> _Fetched:
         """Return a result that the attached node has brought into its store."""
+        name = request.name
         try:
             found = await self._ask_for("fetch", name)
         except Refused:
@@ -221,7 +271,7 @@ class LargeResults:
             return found.data, found.encoding
         sources = [(self._session.node, [self._attached()])]
         try:
-            return await self._fetch_from(sources, name, found, ()), found.encoding
+            return await self._fetch_from(sources, request._replace(nearby=()), found), found.encoding
         except TransportError as error:
             raise Refused(f"the result of task {name[1]} cannot be fetched: {error}", CODE_NO_MESH) from error
 

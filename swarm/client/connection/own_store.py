@@ -22,7 +22,9 @@ from swarm.exec.ipc.store_quota import HALF, bound_of
 from swarm.formats.keyed_digests import has_digest
 from swarm.net.object_files import open_in_store, placed_path
 from swarm.net.transfer.batches import STORE_PATH, Announced
+from swarm.net.transfer.hard_links import is_object
 from swarm.net.transfer.object_client import ObjectClient
+from swarm.trees.hard_links import try_link
 
 _ANSWER_BYTES_MAX: Final = 64 * 1024
 
@@ -76,6 +78,21 @@ class OwnStore:
 
         folder = await self._find()
         return None if folder is None else await trio.to_thread.run_sync(read, folder / object_path(name))
+
+    async def download(self, name: ObjectName, digest: bytes, size: int, path: Path) -> bool:
+        """Make a new file of an object; return False unless it is there with this digest."""
+
+        def copy(source: Path) -> bool:
+            with contextlib.suppress(OSError):
+                if not try_link(source, path):
+                    shutil.copyfile(source, path)
+                if is_object(path, digest, size):
+                    return True
+            path.unlink(missing_ok=True)
+            return False
+
+        folder = await self._find()
+        return folder is not None and await trio.to_thread.run_sync(copy, folder / object_path(name))
 
 
 def _if_own(folder: Path) -> Path | None:

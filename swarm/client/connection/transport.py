@@ -123,6 +123,14 @@ class NetTransport:
             path = await self.objects.fetch_object(name, digest, size, sources, Path(folder))
             return await trio.Path(path).read_bytes()
 
+    async def download(
+        self, name: ObjectName, digest: bytes, size: int, sources: Sources, path: Path
+    ) -> None:
+        """Make a new file of an object; TransportError when nobody gives it, and OSError."""
+        with tempfile.TemporaryDirectory(prefix=".swarm-", dir=path.parent) as folder:
+            fetched = await self.objects.fetch_object(name, digest, size, sources, Path(folder))
+            await trio.Path(fetched).rename(path)
+
     async def discover(self) -> list[Address]:
         """Return addresses at which nodes answer a call; only a connection proves their mesh."""
         from swarm.client.connection.discovery import discover  # seldom needed

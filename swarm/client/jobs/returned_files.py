@@ -15,6 +15,7 @@ from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
+from swarm.client.jobs.downloads import Downloads
 from swarm.client.jobs.task_errors import unsaved_error
 from swarm.client.specs.allowed_misses import refuse_faults
 from swarm.client.specs.environments import with_variables
@@ -156,7 +157,8 @@ class ReturnedFiles:
         from swarm.workspace.steps.records import step_records_untrusted
         from swarm.workspace.steps.unpacking import apply_changes
 
-        layer = self._fetched(task, outputs, len(outputs) - 2)
+        downloads = Downloads(self._job.mesh)
+        layer = outputs[-2].data or downloads.fetch(self._job.job, task, len(outputs) - 2)
         (record,) = step_records_untrusted(self._fetched(task, outputs, len(outputs) - 1))
         with self._lock:
             self._behind_saved |= _reachable(task, self._children, self._behind_saved)

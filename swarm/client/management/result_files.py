@@ -131,7 +131,7 @@ def stage_result(
         if result.role != CREATED:  # the comment is a user's
             staged.originals.clear()
     elif name:
-        staged.add(name, stat.S_IFREG, [result.data or b""])
+        staged.add(name, stat.S_IFREG, result.content())
 
 
 def output_path(result: Result) -> str:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast, final
 
+from swarm.client.jobs.downloads import PIECE_BYTES, Downloads
 from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
@@ -44,7 +45,7 @@ class Result:
         data: None while it has not been fetched.
         is_printed: it is what a script or a single command printed.
         origins: the submitter's folders that the job's files came from.
-        pieces: fetches and yields its bytes, if they are in a snapshot or a layer.
+        pieces: fetches and yields its bytes, if they are in a snapshot, a layer or a temporary file.
         step: for the files of a graph's step, its layer and its records as the mesh has them.
         place: orders it among the results of that job, also if it has fan-outs (`swarm.wire.fan_outs`).
         edits: for standard output that is joined from several attempts, those of `StdoutFile`.
@@ -78,20 +79,25 @@ class Result:
     def fetched(self, opened: Session, is_lazy: bool = False) -> Result:
         """Return it with its bytes; raises Refused when the mesh has lost them.
 
-        With `is_lazy`, those of a snapshot stay out of memory, and only :meth:`content` has them.
+        With `is_lazy`, large files stay out of memory, and only :meth:`content` has them. It then raises
+        StorageError if this computer's disk is full.
         """
         if self.data is not None or (is_lazy and self.pieces):
             return self
         if self.pieces:
             return replace(self, data=b"".join(self.pieces()))
+        if is_lazy and self.size > PIECE_BYTES and self.encoding in (ENCODING_RAW, ENCODING_DIRECTORY):
+            downloads = Downloads(opened)
+            path = downloads.fetch(self.job, self.task, self.output)
+            return replace(self, pieces=functools.partial(downloads.pieces, path))
         return replace(self, data=opened.fetch_output(self.job, self.task, self.output)[0])
 
     def load(self) -> object:
         """Return the value of the fetched bytes; raises whatever unpickling it raises."""
         from swarm.serialization.serialize import load_value
 
-        assert self.data is not None, "a result is fetched before it is loaded"
-        return load_value(self.data, self.encoding)
+        assert self.data is not None or self.pieces, "a result is fetched before it is loaded"
+        return load_value(b"".join(self.content()), self.encoding)
 
     def value(self) -> object:
         """Return the value of the fetched bytes, or a text that says why they cannot be loaded."""
@@ -271,7 +277,9 @@ def _files_of_step(opened: Session, layer: Result, records: Result) -> Result:
     def pieces() -> Iterator[bytes]:
         from swarm.workspace.steps.layers import as_archive, combined, layer_untrusted
 
-        return as_archive(combined(layer_untrusted(layer.fetched(opened).data or b"")))
+        downloads = Downloads(opened)
+        source = downloads.fetch(layer.job, layer.task, layer.output) if layer.data is None else layer.data
+        yield from as_archive(combined(layer_untrusted(source)))
 
     encoding, data = (ENCODING_DIRECTORY, None) if layer.size else (ENCODING_RAW, b"")
     return replace(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from swarm.client.connection.script_restart import Caller
@@ -24,6 +25,9 @@ class Session(Owner, Caller, Protocol):
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:
         """Return the bytes and the encoding of a result of any job."""
+
+    def download_output(self, job: bytes, task: int, output: int, path: Path) -> None:
+        """Make a new file of one."""
 
 
 class WorkSession(Session, Protocol):

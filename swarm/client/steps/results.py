@@ -6,9 +6,6 @@ import contextlib
 import functools
 import itertools
 import os
-import shutil
-import tempfile
-import weakref
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
@@ -16,13 +13,14 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
+from swarm.client.jobs.downloads import Downloads
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.results import Listing, Result
 from swarm.client.management.task_records import without_origin
 from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original
-from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.wire.messages import ENCODING_DIRECTORY, INLINE_SIZE_MAX
 from swarm.wire.stacks import freed_size
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
@@ -47,25 +45,10 @@ class StepResults:
 
     def __init__(self, opened: Session) -> None:
         self._opened = opened
+        self._downloads = Downloads(opened)
         self._fetched: dict[tuple[bytes, int, int], tuple[str, Path]] = {}  # with their digests
         self._reused: set[tuple[bytes, int]] = set()
         self._parse = functools.cache(step_records_untrusted)
-
-    @functools.cached_property
-    def _folder(self) -> Path:
-        folder = Path(tempfile.mkdtemp(prefix="swarm-steps-"))
-        weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
-        return folder
-
-    def _spooled(self, data: bytes) -> Path:
-        """Return a temporary file with some content; it lasts as long as this object."""
-        try:
-            (path := self._folder / os.urandom(8).hex()).write_bytes(data)
-        except OSError as error:
-            raise StorageError(
-                f"cannot keep the files of steps: {error}; set TMPDIR to a larger disk"
-            ) from None
-        return path
 
     def source_of(self, output: Result) -> Path | bytes:
         """Return where the bytes of any output are."""
@@ -73,10 +56,10 @@ class StepResults:
             return output.data
         key = (output.job, output.task, output.output)
         if key not in self._fetched or self._fetched[key][0] != output.path:
-            data = output.fetched(self._opened).data or b""
-            if freed_size(data):
+            path = self._downloads.fetch(*key)
+            if path.stat().st_size <= INLINE_SIZE_MAX and freed_size(data := path.read_bytes()):
                 return data
-            self._fetched[key] = (output.path, self._spooled(data))
+            self._fetched[key] = (output.path, path)
         return self._fetched[key][1]
 
     def records(self, files: Result) -> list[StepRecord]:

@@ -185,6 +185,11 @@ def open_files(source: IO[bytes]) -> Iterator[tuple[str, IO[bytes]]]:
     return ((member.name, file) for member, file in _members(source) if file is not None)
 
 
+def file_sizes(source: IO[bytes]) -> dict[str, int]:
+    """Return the bytes of each regular file of a packed directory by path; ValueError if it is none."""
+    return {member.name: member.size for member, file in _members(source) if file is not None}
+
+
 @_damage_as_value_error()
 def read_directory(source: IO[bytes]) -> dict[str, bytes]:
     """Return the files of a packed directory by path; a link to one of them is that file once more.

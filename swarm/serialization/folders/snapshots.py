@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 TAR_BLOCK: Final = 512
 _PIECE_BYTES: Final = 1 << 20
-_CACHE_BYTES: Final = 64 << 20
+_CACHE_BYTES: Final = 16 << 20
 """Files lie in their segments nearly in order, so a few segments are enough to fetch each of them once."""
 
 Extents: TypeAlias = list[list[int]]

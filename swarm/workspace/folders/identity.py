@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from swarm.trees.layout import Layout
+from swarm.trees.mounts import file_system_of
 from swarm.wire.facts import digest_of
 
 _NETWORK_DISKS: Final = ("nfs", "cifs", "smb", "9p", "virtiofs", "ceph", "lustre", "gpfs", "beegfs", "fuse.")
@@ -50,12 +51,7 @@ def shares_home(layout: Layout, inode: str) -> bool:
 
 def is_on_network(path: str) -> bool:
     """Return whether Linux has mounted a path from another computer."""
-    with contextlib.suppress(OSError):
-        device = os.stat(path).st_dev
-        for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
-            if line.split(" ")[2] == f"{os.major(device)}:{os.minor(device)}":
-                return line.partition(" - ")[2].startswith(_NETWORK_DISKS)
-    return False
+    return file_system_of(path).startswith(_NETWORK_DISKS)
 
 
 @functools.cache

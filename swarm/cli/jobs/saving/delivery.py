@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from swarm.cli.jobs.following.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.jobs.following.terminal import write_stream
-from swarm.cli.jobs.saving.result_text import shown
+from swarm.cli.jobs.saving.result_text import shown, shown_pieces
 from swarm.cli.jobs.saving.result_tree import ResultTree
 from swarm.cli.shared import complain
 from swarm.client.management.control import report_fault
@@ -236,13 +236,11 @@ class Delivery:
         if self.as_json:
             self.values.append([(result, result.value()) for result in results])
         try:
-            if is_printed and results[-1].is_printed:
-                for piece in results[-1].content():
-                    write_stream(1, piece)
-            elif is_printed and results[-1].step:
+            if is_printed and results[-1].step:
                 write_stream(1, self._shown_of_step(opened, results))
             elif is_printed:
-                write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
+                for piece in shown_pieces(results, len(self.submitted) == 1, not is_saved):
+                    write_stream(1, piece)
         except BrokenPipeError:
             if not is_saved:
                 raise
@@ -254,7 +252,7 @@ class Delivery:
         if self.missing_edges or not (runs[0].is_shown or is_alone):
             return runs[0].printed * (not self.missing_edges)
         if results[0].role == STDOUT:
-            return results[0].data or b""
+            return b"".join(results[0].content())
         return runs[0].printed + shown(results[:-1], len(self.submitted) == 1, False)
 
     def _fetched_ahead(self, opened: Mesh, tasks: Iterable[list[Result]]) -> Iterator[list[Result]]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from swarm.cli.jobs.following.terminal import write_stream
 from swarm.cli.jobs.saving.ended_tasks import EndedTask, EndedTasks
 from swarm.cli.jobs.saving.result_handler import ResultHandler
-from swarm.cli.jobs.saving.result_text import described, shown
+from swarm.cli.jobs.saving.result_text import described, shown, shown_pieces
 from swarm.cli.shared import complain, print_json
 from swarm.cli.text import counted
 from swarm.client.management.queries import ENDED
@@ -41,7 +41,7 @@ def stream_results(
     if handler is not None and handler.handled:
         complain(f"skipping {counted(len(handler.handled), 'task')} handled before; --restart handles all")
     for listed in tasks.follow(() if handler is None else handler.handled, waits):
-        task = _fetched(opened, listed)
+        task = _fetched(opened, listed, is_lazy=not as_json)
         with contextlib.ExitStack() as stack:
             folders = saved
             if saved is not None:
@@ -65,11 +65,11 @@ def stream_results(
     return 0
 
 
-def _fetched(opened: Mesh, task: EndedTask) -> EndedTask:
+def _fetched(opened: Mesh, task: EndedTask, is_lazy: bool) -> EndedTask:
     from swarm.client.errors import CODE_NO_MESH, Refused
 
     try:
-        return replace(task, results=[result.fetched(opened) for result in task.results])
+        return replace(task, results=[result.fetched(opened, is_lazy) for result in task.results])
     except Refused as error:
         if error.code == CODE_NO_MESH:
             raise
@@ -91,4 +91,5 @@ def _show(task: EndedTask, as_json: bool, is_saved: bool) -> None:
     elif task.state != "done":
         complain(": ".join(filter(None, [f"task {task.name!r} {task.state}", task.error])))
     elif task.results:
-        write_stream(1, shown(task.results, False, not is_saved))
+        for piece in shown_pieces(task.results, False, not is_saved):
+            write_stream(1, piece)

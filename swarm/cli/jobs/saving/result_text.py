@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import io
+from collections.abc import Iterator
 from typing import Final
 
 from swarm.cli.shared import size_text, to_json
 from swarm.cli.text import printable
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result, is_text
+from swarm.wire.messages import ENCODING_RAW
 
 LISTED_FILES_MAX: Final = 10
 
@@ -26,7 +28,12 @@ def described(result: Result, value: object) -> dict[str, object]:
 
 
 def shown(results: list[Result], is_alone: bool, names_files: bool) -> bytes:
-    """Return what is printed for the results of one task; values and standard output have been fetched.
+    """Return all of :func:`shown_pieces`."""
+    return b"".join(shown_pieces(results, is_alone, names_files))
+
+
+def shown_pieces(results: list[Result], is_alone: bool, names_files: bool) -> Iterator[bytes]:
+    """Yield what is printed for the results of one task; values and standard output have been fetched.
 
     Args:
         results: of the task.
@@ -35,17 +42,21 @@ def shown(results: list[Result], is_alone: bool, names_files: bool) -> bytes:
     """
     is_mapped = [result.role for result in results] == [STDOUT, CREATED]
     if results[-1].is_printed:
-        return results[-1].data or b""
+        return results[-1].content()
+    if is_mapped and results[0].encoding == ENCODING_RAW:
+        return results[0].content()
+    return iter([_lines_of(results, is_alone, names_files and not is_mapped)])
+
+
+def _lines_of(results: list[Result], is_alone: bool, names_files: bool) -> bytes:
     name = printable(results[0].name)
     lines: list[str] = []
     for result in results:
         if result.role in (FILE, CREATED):
-            if names_files and not is_mapped:
+            if names_files:
                 lines += [f"{name}: {printable(file)}" for file in _files_in(result)]
             continue
         value = result.value()
-        if is_mapped and isinstance(value, bytes):
-            return value
         if value is None or (isinstance(value, bytes) and not value):
             continue
         if isinstance(value, bytes):
@@ -56,13 +67,15 @@ def shown(results: list[Result], is_alone: bool, names_files: bool) -> bytes:
 
 
 def _files_in(result: Result) -> list[str]:
-    from swarm.serialization.folders.directories import read_directory
+    from swarm.serialization.folders.directories import file_sizes
+    from swarm.serialization.folders.snapshots import PiecesFile
 
     if result.role == FILE:
         return [f"{result.path} ({size_text(result.size)})"]
     if not result.size:
         return []
-    files = {} if result.data is None else read_directory(io.BytesIO(result.data))
+    is_fetched = result.data is not None or (result.pieces and not result.step)
+    files = file_sizes(io.BufferedReader(PiecesFile(result.content()))) if is_fetched else {}
     if not files or len(files) > LISTED_FILES_MAX:
         return [f"files ({size_text(result.size)})"]
-    return [f"{path} ({size_text(len(data))})" for path, data in files.items()]
+    return [f"{path} ({size_text(size)})" for path, size in files.items()]

@@ -12,10 +12,10 @@ from swarm.exec.runtime.data.files import keep_place
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.folders.task_folder import ChangedFiles
 from swarm.trees.changes import Written
+from swarm.trees.descriptors import contains
 from swarm.trees.originals import Original, pack_originals
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
-from swarm.workspace.writes import contains
 
 
 @final
