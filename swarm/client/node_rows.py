@@ -33,7 +33,7 @@ def why_unavailable(node: Mapping[str, Any] | None) -> str:
 
 
 def feature_level(node: Mapping[str, Any]) -> int:
-    """Return what a node (a row of :meth:`swarm.Mesh.nodes`) understands: 9 for swarm 0.9, and so on."""
+    """Return what a node (a row of :meth:`swarm.Mesh.nodes`) understands: 10 for swarm 0.10, and so on."""
     return level_of(dict(node))
 
 

@@ -18,10 +18,10 @@ TRANSFERS_TAG: Final = "transfers=yes"
 """Of nodes whose owners let them copy objects, and download packages, at present."""
 
 TRACES_TAG: Final = "traces=yes"
-"""Of nodes without the fact `UNTRACED`; leaders know it from 0.9.0 on."""
+"""Of nodes without the fact `UNTRACED`."""
 
 UNTRACED: Final = "untraced"
-"""Fact: true if it cannot trace its tasks, as a Mac cannot; missing otherwise, and before 0.9.0."""
+"""Fact: true if it cannot trace its tasks, as a Mac cannot; missing otherwise."""
 
 TRUSTS: Final = "trusts"
 """Fact: ids of the keys of which one must have signed what the node runs; missing if it runs anything."""

@@ -30,7 +30,7 @@ from swarm.wire.job_part import GROUP_TAG, TaskOptions, TaskSpec, data_payload, 
 from swarm.wire.messages import ENCODING_ITEMS, KIND_DATA, KIND_FOREIGN, KIND_GROUP
 
 TEMPLATE_TAG: Final = "leader=swarm-0.10-or-later"
-"""No node has this tag, so an older leader says why the job waits."""
+"""Marks a template. No node has it."""
 IN_TURNS_TAG: Final = "items=in-turns"
 """On a template: the task of each item waits until that of the item before has ended."""
 FAN_OUTS: Final = "fan_outs"

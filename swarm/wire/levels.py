@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from typing import Final
 
-LEVEL_0_10: Final = 10
 LEVEL_0_11: Final = 11
 LEVEL: Final = LEVEL_0_11
 """The level of this build."""

@@ -49,10 +49,6 @@ class Finding(NamedTuple):
     disk: str = ""
     purpose: str = ""
 
-    def __reduce__(self) -> tuple[type[Finding], tuple[object, ...]]:
-        """Clients of 0.8.0 know the first three fields."""
-        return Finding, tuple(self if self.is_change else self[:3])
-
     @property
     def is_hidden(self) -> bool:
         """Whether it is among the settings and caches in the home folder."""

@@ -58,8 +58,9 @@ def test_attach_prints_what_a_running_command_has_printed_beyond_the_log(steps):
         assert (first == numbers, process.stdout.read(), process.wait()) == (True, "end\n", 0)
     with swarm.connect() as mesh:
         assert len(mesh.get_job(job).results()[0].stdout) == len(numbers) + 4
-        with pytest.raises(Refused):  # as release 0.6.0 asks, which would find no files
-            mesh.call("results", {"job": job, "first": 0})
+        for age in ({}, {"level": 7}):  # as releases 0.6 and 0.9 ask
+            with pytest.raises(Refused, match="too old"):
+                mesh.call("results", {"job": job, "first": 0, **age})
 
 
 def test_a_restart_repeats_no_line(steps):  # noqa: F811

@@ -285,7 +285,7 @@ def _judge_sizes(evidence: Evidence) -> Iterator[Finding]:
     if narrow := [peer for peer in evidence.peers if peer.udp_full in _UNHEARD]:
         text = (
             f"packets of {evidence.full_packet_bytes()} bytes do not reach {_names(narrow)}; swarm keeps to"
-            f" {PACKET_SIZE_MAX}, which do, but other programs and releases before 0.9.0 can stall"
+            f" {PACKET_SIZE_MAX}, which do, but other programs can stall"
         )
         yield Finding("path_mtu", DOUBTFUL, text, cure)
 

@@ -20,9 +20,8 @@ from swarm.cli.jobs.detached.schedule_jobs import has_succeeded, runs_of, save_r
 from swarm.cli.shared import connect
 from swarm.client.management.destinations import destination_of, record_destination
 from swarm.client.management.queries import ENDED
-from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.errors import SwarmError
 from swarm.exec.ipc.environment import DUE_VARIABLE
-from swarm.wire.levels import LEVEL_0_10
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -32,9 +31,6 @@ def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]
     """Return what follows `swarm submit` for a command; nothing if it is to run directly.
 
     Any other script gains nothing by a job, which would cost a client and writes to cards at each run.
-
-    Raises:
-        ConfigError: the mesh has a node that could not submit it.
     """
     from swarm.client.specs.source.source_needs import imports_swarm  # other commands need no parser
 
@@ -44,10 +40,6 @@ def submitting_words(opened: Mesh, argv: Sequence[str], sources: Iterable[bytes]
     is_python = re.fullmatch(r"python[\d.]*", argv[0])
     if not (is_python and is_script and any(map(imports_swarm, sources))) or opened.signing_key:
         return []
-    if opened.engine.session.mesh_level < LEVEL_0_10:
-        raise ConfigError(
-            "a scheduled script that uses the mesh needs 0.10 on all nodes; run `swarm upgrade`"
-        )
     return [*words[:count], "--", *words[count:]]
 
 

@@ -23,21 +23,18 @@ _SOURCES_VARIABLE = "SWARM_IMPORT_SOURCES"
 """Changes with the modules in those folders, since an executor keeps what it has imported."""
 
 
-def with_own_modules(
-    environment: bytes, modules: Mapping[Path, Data], is_new_mesh: bool, holder: object
-) -> bytes:
+def with_own_modules(environment: bytes, modules: Mapping[Path, Data], holder: object) -> bytes:
     """Return an environment whose tasks can import some modules.
 
     Args:
         environment: may have a workspace or working directory.
         modules: the archive of each of the user's modules, by its file or folder.
-        is_new_mesh: whether all nodes use import folders without any archive.
         holder: as for `swarm.client.specs.environments.packed_environment`.
     """
     workspace = workspace_of(environment)
     root = Path.cwd() if workspace is None else workspace.root
     folders = _import_folders(environment, modules, root) if modules and environment else []
-    is_source = is_new_mesh and not (workspace is not None and workspace.is_partial)
+    is_source = workspace is None or not workspace.is_partial
     apart = [data for place, data in modules.items() if not (is_source and place.parent.resolve() in folders)]
     found = extended(environment, apart, b"", holder)
     if not folders:

@@ -31,7 +31,6 @@ from swarm.exec.ipc.environment import described
 from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
 from swarm.serialization.modules.needed_modules import OPTIONAL
-from swarm.wire.levels import LEVEL_0_10
 
 if TYPE_CHECKING:
     from swarm.client.inference.imported import Imported
@@ -92,8 +91,7 @@ class SessionPackages:
         if (found := self._with_modules.get(key)) is None:
             from swarm.client.inference.import_folders import with_own_modules  # it loads zipfile
 
-            is_new_mesh = self._session.mesh_level >= LEVEL_0_10
-            found = self._with_modules[key] = with_own_modules(environment, archives, is_new_mesh, self)
+            found = self._with_modules[key] = with_own_modules(environment, archives, self)
         return found
 
     def module_keys(self) -> list[bytes]:

@@ -88,6 +88,7 @@ def retry_job(opened: Session, row: dict[str, Any]) -> tuple[ClientJob, int, byt
     from swarm.wire.messages import KIND_SCRIPT
     from swarm.wire.snapshots import PAYLOAD_KEY
 
+    # A leader of 0.10 needs "split".
     question = {"job": row["job"], "split": True, "script": "script" in row and "is_tolerated" in row}
     job: ClientJob | None = None
     while True:

@@ -57,7 +57,6 @@ from swarm.serialization.caching.stable_digests import ALL_TEXT, AS_STORED
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import KEY_PARTS, NOT_REUSED, REUSE, SAMPLE
-from swarm.wire.levels import LEVEL_0_10
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -283,8 +282,8 @@ class GraphReuse:
                 raise GraphError(why)
         if self._is_dry:
             print_plan(plan, specs)
-        elif not self._offer(plan.take_offers(expected.tasks)):
-            return
+        else:
+            self._offer(plan.take_offers(expected.tasks))
         by_reason: dict[str, list[int]] = {}
         for task, reason in itertools.islice(plan.reasons.items(), REASONS_MAX):
             by_reason.setdefault(reason or "they had not succeeded, or are new", []).append(
@@ -327,7 +326,6 @@ class GraphReuse:
         check = RecordCheck(mesh, runs, job, script, self._updated)
         wanted = [at for at, task in enumerate(expected.templates) if job.table.is_wanted(task)]
         forced = {at for at, task in enumerate(expected.templates) if task in forced}
-        may_lack_layers = mesh.engine.session.mesh_level >= LEVEL_0_10
         parts_of = functools.cache(functools.partial(key_parts_of, mesh))
 
         def difference(key: bytes, earlier_job: str) -> str:
@@ -338,9 +336,7 @@ class GraphReuse:
                 why += ", or they name the script's folder and only one run was under `swarm submit`"
             return why
 
-        graph = Graph(
-            expected.specs, expected.keys, wanted, forced, may_lack_layers, self._is_asked, difference
-        )
+        graph = Graph(expected.specs, expected.keys, wanted, forced, self._is_asked, difference)
         return Plan(graph, earlier, check)
 
     def _say_outcome(self, _cancel: bool) -> None:
@@ -352,13 +348,9 @@ class GraphReuse:
                 count = sum([not task.origin.startswith(job.job) for _, task in tasks])
                 say(f"swarm: in the end, {count:,} of {job.counts[0]:,} tasks were reused\n")
 
-    def _offer(self, offers: list[Completion]) -> bool:
-        """Send the offers, and return whether the attached node has passed them on."""
-        with contextlib.suppress(Refused):  # it runs an earlier release
-            for rows in cut_rows([completion.to_wire() for completion in offers]):
-                ask_patiently(self._mesh, "offer", {"job": self._job.job, "completions": rows})
-            return True
-        return False
+    def _offer(self, offers: list[Completion]) -> None:
+        for rows in cut_rows([completion.to_wire() for completion in offers]):
+            ask_patiently(self._mesh, "offer", {"job": self._job.job, "completions": rows})
 
 
 @contextlib.contextmanager

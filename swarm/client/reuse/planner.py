@@ -41,7 +41,6 @@ class Graph(NamedTuple):
         specs, keys: of its tasks.
         wanted: the tasks whose results the user gets.
         forced: those that run in any case, unless an earlier attempt of this script has run them.
-        may_lack_layers: whether its leader knows the marks of freed layers.
         is_asked: False if only tasks with the option `reuse` may take the results of other submissions.
         difference: says how the task with a key differs from its namesake in a job.
     """
@@ -50,7 +49,6 @@ class Graph(NamedTuple):
     keys: list[bytes]
     wanted: Collection[int]
     forced: Collection[int]
-    may_lack_layers: bool = True
     is_asked: bool = True
     difference: Callable[[bytes, str], str] = lambda _key, _job: OTHER_KEY
 
@@ -171,7 +169,7 @@ class Plan:
             for layers in reversed(readers)
             if layers >> index & 1
         )
-        if is_hidden and self._graph.may_lack_layers:
+        if is_hidden:
             return is_stored(outputs)
         task = offer.run.task._replace(outputs=[*outputs[:-2], cached, outputs[-1]])
         self._offers[index] = offer._replace(run=offer.run._replace(task=task))

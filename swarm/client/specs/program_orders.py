@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
-from swarm.client.specs.options import at_level, with_tag
+from swarm.client.specs.options import with_tag
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
@@ -14,7 +14,6 @@ from swarm.core.machines import ARCH_TAG, PROGRAM_HEAD_SIZE, needed_tag
 from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import RECORD, TaskOptions
-from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -108,8 +107,6 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
-    if program.has_brief_record or program.lacks_stdin:
-        options = at_level(options, LEVEL_0_10)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

@@ -19,7 +19,7 @@ from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.jobs.graphs import Sources, naming_task
 from swarm.client.specs.environments import on_top_of, with_variables
 from swarm.client.specs.local_inputs import read_input
-from swarm.client.specs.options import at_level, changed, make_options
+from swarm.client.specs.options import changed, make_options
 from swarm.client.specs.tasks import Call, Program, SliceNames
 from swarm.client.steps.foresight import may_need_trace
 from swarm.core.errors import ConfigError, GraphError
@@ -27,7 +27,6 @@ from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.step_orders import StepOrder
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
 from swarm.wire.job_part import COMMANDS, TaskOptions
-from swarm.wire.levels import LEVEL_0_10
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -136,7 +135,7 @@ class Steps:
             if why := self._why_outside(work):
                 raise GraphError(f"it has {why}, so it cannot fan out; leave out one of them")
             name = task.name() if item < 0 else work.name
-            work = replace(work, name=name, options=at_level(work.options, LEVEL_0_10))
+            work = replace(work, name=name)
             items = fan_out(task, work, order, self._files_for, item >= 0)
         futures = self._add_items(items, waits, item if is_command and takes_item(task, work) else -1)
         self._command_count += (len(futures) if item < 0 else _ITEMS_ASSUMED) if is_command else 0

@@ -12,9 +12,7 @@ from swarm.client.connection.script_restart import ask_patiently
 from swarm.client.errors import Refused
 from swarm.client.management.results import list_results
 from swarm.client.steps.results import StepResults
-from swarm.core.errors import ConfigError
 from swarm.wire.job_part import LEFT_OUT
-from swarm.wire.levels import LEVEL_0_10
 from swarm.workspace.steps.layers import FILE
 from swarm.workspace.steps.records import StepRecord, packed_records
 
@@ -54,8 +52,4 @@ def note_left_out(job: ClientJob, graph: networkx.DiGraph[Any]) -> None:
             )
         )
     if records:
-        if mesh.engine.session.mesh_level < LEVEL_0_10:
-            raise ConfigError(
-                "targets that leave out files need swarm 0.10 on all nodes; run `swarm upgrade`"
-            )
         job.meta[LEFT_OUT] = packed_records(records)

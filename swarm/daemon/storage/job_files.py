@@ -27,8 +27,6 @@ def answer_about_files(store: Path, question: str, programs: Sequence[Program] =
     * ``running.JOB.0``: for each of the programs, whether it is being stopped.
     * ``snapshot.JOB.TASK.TOKEN.SUBJECT``: the answer of `request_snapshot`, if that task runs here.
     * ``remove.JOB``, ``remove.JOB.DIGEST``: nothing.
-
-    A node of 0.5.0 takes any verb for ``failed``, so the newer questions have more than a job behind theirs.
     """
     verb, job, subject = [*question.split(".", 2), "", ""][:3]
     if verb == "running":

@@ -71,7 +71,7 @@ class Description(NamedTuple):
 
     def packed(self) -> bytes:
         """Return the bytes for `TaskOptions.environment`."""
-        return pack(list(self if self.asks_client else self[:4]))  # releases before 0.5 take only four
+        return pack(list(self))
 
     def archive_count(self) -> int:
         """Return how many inputs are the same for all its tasks; they follow those of the task itself."""

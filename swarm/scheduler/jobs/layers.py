@@ -62,14 +62,12 @@ class Layers:
 
     Attributes:
         absent: those whose tasks run again.
-        is_flat: whether a node of release 0.9 has been a member. Orders then name all layers as inputs.
         dropped: the task, output and holders of each layer that was freed; the scheduler tells the holders.
     """
 
     def __init__(self, fan_outs: FanOuts) -> None:
         self._fan_outs: Final = fan_outs
         self.absent = 0
-        self.is_flat = False
         self.dropped: list[tuple[int, int, list[NodeId]]] = []
         self._layers: Final[dict[int, _Layer]] = {}
         self._index: Final = LayerIndex()
@@ -138,7 +136,7 @@ class Layers:
         """Return `expected_inputs_digest` with a task's layers, in the form of `claimed` if that fits."""
         stack = self.stack_of(tasks, task)
         expected = expected_inputs_digest(tasks, task, [stack.digest()] if stack.layers else [])
-        if claimed and claimed != expected:  # a flat order counts each layer
+        if claimed and claimed != expected:  # a stored success from beside release 0.9 counts each layer
             digests = [self._layers[index].digest for index in self._index.from_top(stack.layers)]
             if claimed == expected_inputs_digest(tasks, task, digests[::-1]):
                 return claimed
@@ -157,7 +155,7 @@ class Layers:
     def note_success(self, tasks: TaskTable, task: Task, outputs: list[Output], node: NodeId) -> None:
         """Take the winner of a task, before it is DONE, and the node on which it has just run, if any."""
         stack = self.stack_of(tasks, task)
-        if node and stack.layers and not self.is_flat:
+        if node and stack.layers:
             key = (node, task.klass, task.spec.kind)
             whole, rests = self._shown.get(key, (0, 0))
             self._shown[key] = (whole | stack.layers & ~stack.hidden & ~self._freed, rests | stack.hidden)
@@ -229,8 +227,8 @@ class Layers:
 
     def _shown_as(self, stack: Stack) -> Stack:
         """Return a stack with all that is hidden in it: a freed layer may be so only by several branches."""
-        hidden = 0 if self.is_flat else stack.hidden
-        for index in positions_in(0 if self.is_flat else stack.layers & self._freed & ~hidden):
+        hidden = stack.hidden
+        for index in positions_in(stack.layers & self._freed & ~hidden):
             hidden |= 1 << index if self._is_hidden(index, stack.layers) else 0
         return Stack(stack.layers, hidden, stack.tokens)
 
@@ -264,7 +262,7 @@ class Layers:
         """Return the stack of a task, if it needs one, and as a flat list the layers that follow it."""
         stack = self._shown_as(self.stack_of(tasks, task))
         whole, rests = self._shown.get((node, task.klass, task.spec.kind), (0, 0))
-        if self.is_flat or task.node_faults:  # the node may have evicted some
+        if task.node_faults:  # the node may have evicted some
             whole, rests = 0, 0
         flat: list[int] = []
         deliveries: list[Delivery] = []
@@ -277,7 +275,7 @@ class Layers:
             flat.extend([index, number])
             place = self._index.place_of(index)
             deliveries.append(Delivery(index, layer.height, layer.token, outputs[number].digest, place))
-        if self.is_flat or not stack.layers:
+        if not stack.layers:
             return None, flat
         data = packed_stack(stack, deliveries)
         return InputRef(task.index, GATHERED, stack.digest(), len(data), ENCODING_STACK, data, []), flat
@@ -322,7 +320,7 @@ class Layers:
                     readers.pop()
                 if readers:
                     self._awaiting.setdefault(readers[-1], []).append(index)
-                elif not (self.is_flat or index in self._replaced):
+                elif index not in self._replaced:
                     self._free(tasks[index])
 
     def _may_free(self, tasks: TaskTable, index: int) -> bool:

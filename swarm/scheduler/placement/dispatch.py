@@ -65,7 +65,6 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
-from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -135,7 +134,6 @@ class Dispatcher:
         self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self._can_all_copy = True
-        self._old_nodes: set[NodeId] = set()  # below level 10
         self.shares: Final = Shares(config, self.estimates)
         self.batching: Final = self.shares.batching
         self.locality: Final = Locality(config.bandwidth_bytes_s)
@@ -160,7 +158,6 @@ class Dispatcher:
         else:
             worker.update(facts)
         worker.set_pace(self.estimates.pace(node))
-        self._note_level(worker)
         if worker.copies_nothing == self._can_all_copy:
             self._can_all_copy = not any([other.copies_nothing for other in self._listed])
         self._fitting = {}
@@ -170,20 +167,12 @@ class Dispatcher:
         """Take the level that a report shows: gossip leaves it out beside very long tags."""
         if level > worker.level:
             worker.level, self._fitting = level, {}
-            self._note_level(worker)
-
-    def _note_level(self, worker: Worker) -> None:
-        if worker.level < LEVEL_0_10:
-            self._old_nodes.add(worker.node)
-        else:
-            self._old_nodes.discard(worker.node)
 
     def remove_worker(self, node: NodeId) -> Worker | None:
         """Forget a node."""
         self._fitting = {}
         for orders in (self._assign, self._bring, self._cancel, self._release):
             orders.pop(node, None)
-        self._old_nodes.discard(node)
         self.planner.fetcher.orders.pop(node, None)
         self.planner.transfers.forget_node(node, self.now)
         self._listed = [worker for worker in self._listed if worker.node != node]
@@ -566,7 +555,6 @@ class Dispatcher:
         stack: InputRef | None = None
         layers: list[int] | None = None
         if job.has_layers:
-            job.layers.is_flat |= bool(self._old_nodes)
             if not job.has_layers_for(task):
                 return
             stack, layers = job.layers.for_order(job.tasks, task, worker.node)
@@ -615,8 +603,8 @@ class Dispatcher:
             self._own.setdefault(worker.node, {})[job.job] = True
 
     def _digest_key(self, job: Job, task: Task) -> bytes:
-        """Return none where nodes are not trusted, since all know the key, or cannot check its digests."""
-        if task.spec.kind != KIND_PYTHON or task.spec.signature or job.has_validation or self._old_nodes:
+        """Return none where nodes are not trusted, since all know the key."""
+        if task.spec.kind != KIND_PYTHON or task.spec.signature or job.has_validation:
             return b""
         return job.digest_key
 

@@ -46,7 +46,7 @@ class Missing(NamedTuple):
     Attributes:
         name: as it is searched on PATH, or a path, which may be relative to the work's folder.
         was_tried: False if the work has only looked for it, as ``command -v`` and `shutil.which` do.
-        has_fallback: is in the traces that nodes of 0.9 return to a pool, and means nothing now.
+        has_fallback: means nothing; it keeps the place that it has in the pickles of release 0.10.
     """
 
     name: str

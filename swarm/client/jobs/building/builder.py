@@ -90,7 +90,7 @@ from swarm.wire.job_part import (
     digest_of_task,
 )
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import LEVEL_0_10, OLDEST_LEVEL
+from swarm.wire.levels import OLDEST_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -191,7 +191,7 @@ class JobBuilder:
         self.snapshots: Final = Snapshots()
         self.guard: Final = StateGuard(self.nodes, self.fan_outs, self.task_name, self.template_of)
         self._state = NO_STATE
-        self._is_exclusive = self._needs_state = False
+        self._is_exclusive = False
         self.standstill: Final = Standstill()
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
@@ -463,15 +463,14 @@ class JobBuilder:
         return future
 
     def _follow_state(self, function: object, state: Captured, arguments: object = None) -> None:
-        """Keep the next task from the executors of other programs, and from nodes that ignore a state."""
+        """Keep the next task from the executors of other programs if its state is the user's."""
         if state.is_of_user:
             self.guard.add(self.task_count(), function, arguments)
         else:
             self.guard.add_other(self.task_count())
         self._state = state
-        needs = (self._is_exclusive or state.is_of_user, self._needs_state or state.is_needed)
-        if needs != (self._is_exclusive, self._needs_state):
-            self._is_exclusive, self._needs_state = needs
+        if state.is_of_user and not self._is_exclusive:
+            self._is_exclusive = True
             self.use_environment(self.environment)
 
     def _followed(
@@ -1011,8 +1010,6 @@ class JobBuilder:
             options = changed(
                 options, environment=self._job_environments().of_this_program(options.environment)
             )
-        if self._needs_state:
-            options = at_level(options, LEVEL_0_10)
         return self._placed(self._with_catalog(self._with_settings(options)))
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:
@@ -1067,11 +1064,7 @@ class JobBuilder:
     def _placed(self, options: TaskOptions) -> TaskOptions:
         """Return options with their environment as the mesh gets it."""
         if options.environment:
-            environments = self._job_environments()
-            options = changed(options, environment=environments.placed(options.environment))
-            workspace = environments.workspaces.get(options.environment)
-            if workspace is not None and workspace.is_live and workspace.is_partial:
-                options = at_level(options, LEVEL_0_10)  # an older node would miss files in silence
+            options = changed(options, environment=self._job_environments().placed(options.environment))
         return at_level(options, OLDEST_LEVEL)  # for a leader of that level, which an older node may join
 
     def _append_input(self, data: Data) -> int:

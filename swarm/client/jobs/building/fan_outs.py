@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 from swarm.client.jobs.building.item_attributes import listed, patterns_of, values_of
 from swarm.client.jobs.futures import Future
 from swarm.client.specs.groups import Group, Members
-from swarm.client.specs.options import at_level, changed, make_options
+from swarm.client.specs.options import changed, make_options
 from swarm.client.specs.tasks import Call, Program, numbered
 from swarm.core.errors import GraphError
 from swarm.exec.runtime.steps import splitting
@@ -25,14 +25,13 @@ from swarm.wire.fan_outs import (
     TABLE,
     TEMPLATE_TAG,
 )
-from swarm.wire.levels import LEVEL_0_10
 
 if TYPE_CHECKING:
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
 
 Sources: TypeAlias = tuple[tuple[int, int], ...]
-_OPTIONS: Final = at_level(make_options(), LEVEL_0_10)
+_OPTIONS: Final = make_options()
 
 
 class _Items(NamedTuple):
@@ -152,7 +151,7 @@ class GraphFanOuts:
             raise GraphError("a command takes one item; give its other edges with each=True order_only=True")
         self._items = items
         tags = (TEMPLATE_TAG, IN_TURNS_TAG) if self._is_in_turns else (TEMPLATE_TAG,)
-        options = changed(at_level(work.options, LEVEL_0_10), tags=(*tags, *work.options.tags))
+        options = changed(work.options, tags=(*tags, *work.options.tags))
         work = replace(work, name=f"{task.name()}[*]", options=options)
         return ItemWork(
             work, ((items.root, 0), *waits, (items.split, 0)), values[0] if values else items.root

@@ -44,20 +44,12 @@ class Captured:
         data: its pickle.
         counted: its digest for the keys of tasks; empty if nothing in it can change a result.
         is_of_user: as in the state.
-        is_needed: whether a node that ignores it may give another outcome.
     """
 
-    def __init__(
-        self,
-        data: bytes = b"",
-        counted: tuple[bytes, ...] = (),
-        is_of_user: bool = False,
-        is_needed: bool = False,
-    ) -> None:
+    def __init__(self, data: bytes = b"", counted: tuple[bytes, ...] = (), is_of_user: bool = False) -> None:
         self.data: Final = data
         self.counted: Final = counted
         self.is_of_user: Final = is_of_user
-        self.is_needed: Final = is_needed
 
 
 NO_STATE: Final = Captured()
@@ -244,6 +236,5 @@ def _captured(values: _Values, is_of_user: bool, is_attended: bool) -> Captured:
                 state.assigned.setdefault(module, {})[path] = dump_portable(value, path)
                 counted.append((module, path, value))
     data = pickle.dumps(state, PROTOCOL)
-    kinds = {handler.kind for logger in state.loggers.values() for handler in logger.handlers}
     digests = (stable_digest(counted, no_input) or data,) if counted else ()
-    return Captured(data, digests, is_of_user, bool(counted or kinds - {"NullHandler"}))
+    return Captured(data, digests, is_of_user)

@@ -237,7 +237,7 @@ class Snapshots:
             unchanged, undrawn = self._forbidden[code]
             whole = pickle.loads(state.data)._replace(unchanged=unchanged, undrawn=undrawn)
             data = pickle.dumps(whole, PROTOCOL)
-            self._restricted[code, state] = Captured(data, state.counted, True, state.is_needed)
+            self._restricted[code, state] = Captured(data, state.counted, True)
         return self._restricted[code, state]
 
     def _setting(self, function: Any) -> _Setting:

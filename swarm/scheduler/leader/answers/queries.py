@@ -26,6 +26,7 @@ from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.job_part import LINEAGE, PLACE
+from swarm.wire.levels import OLDEST_LEVEL, level_of
 from swarm.wire.live import NO_TASK, is_miss
 
 CODE_FAILED = 1
@@ -110,7 +111,7 @@ def _tell_results(
         return (True, finished_tasks(job, records, args.get("first"), args.get("graph") is True, is_brief))
     if op == "results":
         results = {**results_of(job, cursor, args.get("first"), only=only), **about_stdout(job)}
-        if args.get("first") == 0 and "level" not in args:  # only here does a client show its age
+        if args.get("first") == 0 and level_of(args) < OLDEST_LEVEL:  # only here does a client show its age
             return refused("this computer's swarm is too old to read results; install the nodes' release")
         return (True, cursor.finish(results, op))
     if op == "outcomes" and args.get("steps") is True:
@@ -122,7 +123,7 @@ def _tell_results(
     if op == "again":
         first = args.get("first")
         first = first if isinstance(first, int) and first >= 0 else 0
-        value = again(job, records, cursor, first, args.get("split") is True, args.get("script") is True)
+        value = again(job, records, cursor, first, args.get("script") is True)
         return refused(value) if isinstance(value, str) else (True, value)
     return refused(f"unknown request {op!r}", CODE_USAGE)
 

@@ -83,8 +83,8 @@ class _Plan:
         lost: the name of an argument that is needed and lost, "" for none.
     """
 
-    def __init__(self, job: Job, may_split: bool) -> None:
-        self.left, self.may_split = job.task_count, may_split
+    def __init__(self, job: Job) -> None:
+        self.left = job.task_count
         self.marks: Final = bytearray(job.task_count)
         places = places_in(job.fan_outs.places(job.task_count)) if job.fan_outs.lists else {}
         self.order: Final = list(places) or range(job.task_count)
@@ -156,7 +156,7 @@ class _Plan:
             find = available_input if is_needed else available_output
             if is_wanted and (is_void or find(job, task, number, records) is None):
                 return True
-            if is_needed and number and not (self.may_split and _is_plain(task, number)):
+            if is_needed and number and not _is_plain(task, number):
                 return True
         return False
 
@@ -201,7 +201,6 @@ def again(
     records: JobRecords,
     cursor: Cursor,
     first: int,
-    may_split: bool = True,
     reruns_script: bool = False,
 ) -> object:
     """Return some tasks of a new job that does what an ended one did not, or why there is nothing to do.
@@ -211,8 +210,6 @@ def again(
         records: know the small outputs that were released.
         cursor: pages without rows are returned until the plan is made.
         first: number of the first task of the new job that is wanted.
-        may_split: whether the client knows ``shift`` and ``sources``; else a task runs again of which more
-            than the first output is needed.
         reruns_script: the last task runs again although it is done: a graph of that script has failed.
 
     Returns:
@@ -224,7 +221,7 @@ def again(
     refusal = _refusal(job)
     if refusal:
         return refusal
-    plan = _plan_of(job, may_split, cursor.is_new and not first)
+    plan = _plan_of(job, cursor.is_new and not first)
     plan.forced = job.task_count - 1 if reruns_script else -1
     plan.advance(job, records, job.slice_tasks if cursor.is_paged else INDEX_MAX)
     if not plan.is_made():
@@ -285,11 +282,11 @@ def again(
     }
 
 
-def _plan_of(job: Job, may_split: bool, is_first_page: bool) -> _Plan:
+def _plan_of(job: Job, is_first_page: bool) -> _Plan:
     plan = job.retry_plan
-    if isinstance(plan, _Plan) and plan.may_split == may_split and not (is_first_page and plan.is_made()):
+    if isinstance(plan, _Plan) and not (is_first_page and plan.is_made()):
         return plan
-    made = job.retry_plan = _Plan(job, may_split)
+    made = job.retry_plan = _Plan(job)
     return made
 
 

@@ -10,7 +10,6 @@ from swarm.wire.codec import pack
 from swarm.wire.facts import REUSED, Completion, Output, digest_of, digest_of_inputs
 from swarm.wire.job_part import ALONE
 from swarm.wire.layer_views import FILE, Watched, condition_of, packed_index, positions_in
-from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import (
     COMPLETIONS,
     ENCODING_LAYER,
@@ -184,16 +183,20 @@ def test_a_new_leader_makes_no_freed_layer_again(count):
     assert steps.runs == list(range(5))
 
 
-def test_beside_an_older_node_all_layers_are_inputs_and_a_later_leader_accepts_that():
+def test_a_stored_success_from_beside_release_0_9_is_accepted():
     steps = Steps(chain(6), [[b"state"]] * 6)
-    steps.env.join(ONE, level=LEVEL_0_10 - 1, cores=0.0)
     steps.run(3)
-    assert [ref.encoding for ref in steps.running[0].order.inputs[1:]] == [ENCODING_LAYER] * 3
-    steps.finish(steps.running[0])
+    (given,) = steps.running
+    steps.running.clear()
+    each_layer = [steps.outputs(2)[0], *[steps.outputs(index)[1] for index in range(3)]]
+    digest = digest_of_inputs([output.digest for output in each_layer])
+    completion = Completion(3, given.order.attempt, ME, digest, 1.0, steps.outputs(3), None)
+    steps.stores[ME][3, 1] = steps.outputs(3)[1].digest
+    steps.env.receive(ME, COMPLETIONS, [[[JOB, completion.to_wire()]]])
     steps.collect()
     steps.elect()
     steps.run()
-    assert (steps.runs, steps.stored()) == (list(range(6)), [5])
+    assert (steps.runs, steps.stored()) == ([0, 1, 2, 4, 5], [5])
 
 
 @pytest.mark.parametrize(("offered", "runs"), [(3, [3]), (2, [0, 1, 2, 3])])

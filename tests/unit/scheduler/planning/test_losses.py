@@ -61,8 +61,6 @@ def test_of_equal_free_nodes_a_task_gets_one_that_was_never_lost():
 
 def test_the_next_leader_knows_the_losses_and_counts_that_of_the_last_leader():
     env = SchedulerEnv(4)
-    for worker in env.core.dispatcher.workers.values():
-        worker.level = 2
     env.wait(100.0)
     env.lose(THREE)
     env.wait(5.0)

@@ -34,9 +34,9 @@ def failed_at(index: int, job_part: JobPart = DIAMOND, *, is_large: bool = False
     return env
 
 
-def asked(env: SchedulerEnv, first: int = 0, *, split: bool = True) -> dict[str, Any]:
+def asked(env: SchedulerEnv, first: int = 0) -> dict[str, Any]:
     """Ask as a client does."""
-    env.ask("again", job=short(JOB), first=first, split=split)
+    env.ask("again", job=short(JOB), first=first)
     ((_, ok, value),) = env.take(ANSWER)
     assert ok, value
     assert isinstance(value, dict)
@@ -122,8 +122,6 @@ def test_further_outputs_that_are_needed_become_data_in_front() -> None:
     third, first, again_run = specs_of(value)
     assert [data_output_untrusted(one.payload).data for one in (third, first)] == [b"0:2of 0", b"0:0of 0"]
     assert (again_run.inputs, value["again"], value["shift"], value["tasks"]) == ([0, 0, 1, 0], 1, 1, 3)
-    older = asked(env, split=False)
-    assert (older["again"], older["shift"]) == (2, 0), "a client of 0.1.0 expects the numbers to stay"
     large = asked(failed_at(1, part(task(outputs=3, kept=True), user), is_large=True))
     assert (large["bring"], large["sources"]) == ([0, 1], [[0, 2], [0, 0]])
 
