@@ -17,10 +17,13 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTHON ?= python3
 # The lowest versions of the libraries have no builds for a new Python.
 OLDEST_PYTHON ?= $(firstword $(wildcard /usr/bin/python3.11) python3.11)
+# Ray has no build for a newer one.
+PYTHON_FOR_RAY ?= python3.14
 VENV ?= .venv
 PURE ?= $(VENV)-pure
 LOWEST ?= $(VENV)-lowest
 DEMO ?= $(VENV)-demo
+RAY := .venv-ray
 ARGS ?=
 PART ?= 1/1
 # How many lanes `gate` and `test-all` run at once.
@@ -92,7 +95,7 @@ docs: $(PURE)/.docs $(PURE)/.swarm  ## build the manual into .build/docs; warnin
 	env -u PYTHONPATH $(PURE_BIN)/python -P -m sphinx -q -E -W --keep-going -b html docs $(WORK)/docs
 
 clean:  ## remove everything that make made
-	rm -rf $(VENV) $(PURE) $(LOWEST) $(DEMO) $(WORK) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf $(VENV) $(PURE) $(LOWEST) $(DEMO) $(RAY) $(WORK) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find swarm sims tools tests -name __pycache__ -type d -prune -exec rm -rf {} +
 
 more:  ## list the other targets: parts of the suite, benchmarks, simulations and wheels

@@ -105,7 +105,7 @@ differential: $(PURE)/.dev household-cache  ## DIFFERENTIAL_SECONDS of generated
 		--seconds $(DIFFERENTIAL_SECONDS) $(ARGS)
 
 regressions: ## the same programs on this code and on the last release; run it for every release
-	$(MAKE) differential ARGS="--against 0.9.0 $(ARGS)"
+	$(MAKE) differential ARGS="--against 0.10.0 $(ARGS)"
 
 windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)
 	env -u PYTHONPATH $(PURE_BIN)/python -m tests.netns.wine
@@ -181,7 +181,7 @@ guests: $(PURE)/.dev $(PURE)/.swarm  ## emulated GUESTS join by an image, a card
 test-phone: $(PURE)/.dev household-cache  ## an imitated phone, and a node without what small boards lack (as root)
 	$(call run_tests,0,$(PURE_BIN),tests/netns/test_phone.py tests/netns/test_bare_boards.py)
 
-bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
+bench: $(VENV)/.bench $(RAY)/.ray $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
 	$(call run_tests,1,$(BIN),tests -m bench -s)
 
 gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as root; over an hour; resumes; ARGS=--help)
@@ -192,15 +192,9 @@ gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as roo
 picture: $(PURE)/.dev $(PURE)/.swarm  ## run the demo and draw its terminal for the README
 	env -u PYTHONPATH $(PURE_BIN)/python -m tests.bench.demo_picture
 
-$(VENV)/.failover: $(VENV)/.dev
-	@$(BIN)/python tools/requirements.py failover > $(VENV)/requirements.txt
-	@$(BIN)/python $(PIP) install --no-compile -r $(VENV)/requirements.txt \
-		|| echo "what cannot be installed here is said to be missing in the table"
-	@touch $@
-
-failover: $(VENV)/.failover $(VENV)/.swarm  ## kill leaders RUNS times, and what dask and Ray do then (as root)
+failover: $(VENV)/.bench $(RAY)/.ray $(VENV)/.swarm  ## kill leaders RUNS times, and what dask and Ray do then (as root)
 	@rm -rf $(RUN) && mkdir -p $(RUN) $(WORK) && cp -R tests examples $(RUN)
-	cd $(RUN) && env PYTHONPATH=$(call absolute,$(RUN)) $(BIN)/python -P -m tests.bench.failover \
+	cd $(RUN) && env PYTHONPATH=$(call absolute,$(RUN)) SWARM_REPOSITORY=$(ROOT) $(BIN)/python -P -m tests.bench.failover \
 		--rounds $(RUNS) --out $(call absolute,$(WORK))/failover.json $(ARGS)
 
 # Goes on where it was interrupted, as long as the sources are the same. ARGS goes to the part with real nodes.

@@ -4,7 +4,7 @@ venv: $(VENV)/.dev  ## make the environment with every tool, without swarm itsel
 
 build: $(VENV)/.swarm  ## build the compiled wheel and install it
 
-$(VENV)/.made $(PURE)/.made $(LOWEST)/.made $(DEMO)/.made: %/.made:
+$(VENV)/.made $(PURE)/.made $(LOWEST)/.made $(DEMO)/.made $(RAY)/.made: %/.made:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "swarm needs Python 3.11 or later, $(PYTHON) is " + sys.version.split()[0] + "; get one from python.org or with `brew install python`, and name it as in `make PYTHON=python3.13`")'
 	@echo "creating the environment $*"
 	@$(PYTHON) -m venv $*
@@ -38,7 +38,14 @@ $(LOWEST)/.dev: $(LOWEST)/.made pyproject.toml tools/constraints.txt tools/requi
 
 $(VENV)/.bench: $(VENV)/.dev
 	@$(BIN)/python tools/requirements.py bench > $(VENV)/requirements.txt
-	@$(BIN)/python $(PIP) install --no-compile -r $(VENV)/requirements.txt
+	@$(BIN)/python $(PIP) install --no-compile -c tools/constraints.txt -r $(VENV)/requirements.txt
+	@touch $@
+
+$(RAY)/.made: override PYTHON := $(PYTHON_FOR_RAY)
+$(RAY)/.ray: $(RAY)/.made pyproject.toml tools/constraints.txt tools/requirements.py
+	@echo "installing Ray into $(RAY)"
+	@$(RAY)/bin/python tools/requirements.py bench-ray > $(RAY)/requirements.txt
+	@$(RAY)/bin/python $(PIP) install -c tools/constraints.txt -r $(RAY)/requirements.txt
 	@touch $@
 
 define build_and_install

@@ -35,6 +35,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install the project's Python, which the household's laptop uses too
+        run: |
+          version="$(cat .python-version)"
+          micromamba create -qy --override-channels -c conda-forge -p "/opt/swarm-pythons/$version" "python=$version" pip
+          echo "/opt/swarm-pythons/$version/bin" >> "$GITHUB_PATH"
       - run: .ci/run
       - uses: actions/upload-artifact@v6
         if: failure()
@@ -54,7 +59,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.15"
+          python-version-file: .python-version
       - run: make test
 
   pure-wheel:
@@ -62,6 +67,9 @@ jobs:
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: pipx run build
         env:
           SWARM_MYPYC: "0"
@@ -87,7 +95,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.15"
+          python-version-file: .python-version
       - run: pipx run cibuildwheel --archs ${{ matrix.arch }} --output-dir dist
       - uses: actions/upload-artifact@v6
         with:

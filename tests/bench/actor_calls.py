@@ -17,8 +17,6 @@ import subprocess
 import sys
 import time
 
-import swarm
-
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
 LARGE_BYTES = 10_000_000
 
@@ -40,10 +38,12 @@ def make_class():
 
 @contextlib.contextmanager
 def swarm_actor():
+    import swarm  # Ray's Python has none
+
     with swarm.local(nodes=2, cores=1) as mesh:
         (other,) = [node["name"] for node in mesh.nodes() if node["name"] != mesh.status()["name"]]
         actor = mesh.options(tags=[f"node={other}"]).actor(make_class())
-        yield actor.add, actor.size, mesh.get
+        yield timer_of(actor.add, actor.size, mesh.get)
 
 
 @contextlib.contextmanager
@@ -52,7 +52,13 @@ def ray_actor():
 
     with ray_cluster({}, {"resources": {"other": 1}}) as ray:
         actor = ray.remote(resources={"other": 1})(make_class()).remote()
-        yield actor.add.remote, actor.size.remote, ray.get
+        yield timer_of(actor.add.remote, actor.size.remote, ray.get)
+
+
+def ray_actor_apart():
+    from tests.bench.real_ray import in_ray_python
+
+    return in_ray_python("tests.bench.actor_calls:ray_actor")
 
 
 def awaited(add, size, get, count=500):
@@ -76,21 +82,28 @@ def large(add, size, get, count=5):
 SHAPES = {"one awaited call": awaited, "10,000 pipelined calls": pipelined, "10 MB argument": large}
 
 
+def timer_of(*actor):
+    """Warm an actor up, and return a function that gives the seconds per call of a shape."""
+
+    def call_s(shape):
+        start = time.perf_counter()
+        count = SHAPES[shape](*actor)
+        return (time.perf_counter() - start) / count
+
+    awaited(*actor, count=200)
+    large(*actor, count=1)
+    return call_s
+
+
 def measure(names):
     figures = {shape: {name: [] for name in names} for shape in SHAPES}
+    actors = {"swarm": swarm_actor, "ray": ray_actor_apart}
     with contextlib.ExitStack() as stack:
-        actors = {
-            name: stack.enter_context({"swarm": swarm_actor, "ray": ray_actor}[name]()) for name in names
-        }
-        for actor in actors.values():
-            awaited(*actor, count=200)
-            large(*actor, count=1)
+        timers = {name: stack.enter_context(actors[name]()) for name in names}
         for _ in range(ROUNDS):
-            for shape, run in SHAPES.items():
-                for name, actor in actors.items():
-                    start = time.perf_counter()
-                    count = run(*actor)
-                    figures[shape][name].append((time.perf_counter() - start) / count)
+            for shape in SHAPES:
+                for name, call_s in timers.items():
+                    figures[shape][name].append(call_s(shape))
     return figures
 
 

@@ -32,10 +32,11 @@ import psutil
 
 from tests.bench import graph_programs
 from tests.bench.houses import HOUSES, WORKERS, House
-from tests.bench.real_ray import ray_environment
+from tests.bench.real_ray import RAY_PYTHON, ray_environment
 from tests.netns.groups import Group, parent_group
+from tests.netns.household_cache import NEWEST
 
-PEERS = {"dask": "distributed", "ray": "ray"}
+PEERS = ("dask", "ray")
 SWARM = {"python": "python dag.py", "submit": "swarm submit dag.py"}
 ONE_THREAD = "OPENBLAS_NUM_THREADS=1 OMP_NUM_THREADS=1"
 ROLES = {
@@ -122,9 +123,10 @@ class Race(House):
     """A house in which the graphs run under each system."""
 
     def __init__(self, name, systems, release=""):
-        packages = ["numpy", "pandas", "networkx", *[PEERS[system] for system in systems if system in PEERS]]
+        packages = ["numpy", "pandas", "networkx", *(["distributed"] if "dask" in systems else [])]
         self.machines = []
-        super().__init__(name, packages, release, laptop="3.11", workers=1 if name == "open" else WORKERS)
+        # Dask's workers run the laptop's Python, so swarm's do too.
+        super().__init__(name, packages, release, boards=NEWEST, workers=1 if name == "open" else WORKERS)
         for board, quota in zip(self, self.layout.boards, strict=True):
             with (board.host.folder / ".host/sitecustomize.py").open("a") as file:
                 file.write(SLOW_BENCHMARK.format(quota / self.layout.laptop))
@@ -218,7 +220,7 @@ client.run(exec, "import pandas")""",
     def _start_ray(self, started):
         assert self.name == "open", "Ray's three nodes share the laptop's namespace"
         self.write("ray_nodes.py", RAY_NODES)
-        line = f"exec env {ONE_THREAD} {self._ray_variables()} python work/ray_nodes.py 2>peer.log"
+        line = f"exec env {ONE_THREAD} {self._ray_variables()} {RAY_PYTHON} work/ray_nodes.py 2>peer.log"
         started.append(self.client.spawn("sh", "-c", line))
         return started[-1].stdout.readline().strip()
 
@@ -228,11 +230,10 @@ client.run(exec, "import pandas")""",
         text = graph_programs.script(graph, kind, max(self.workers, 2), self._addresses.get(kind, ""))
         self.write(f"{graph}-{kind}/dag.py", text)
         variables = f"{ONE_THREAD} {self._ray_variables()}" if system == "ray" else ONE_THREAD
+        command = f"{RAY_PYTHON} dag.py" if system == "ray" else SWARM.get(system, "python dag.py")
         before = [machine.counters() for machine in self.machines]
         with self._watching():
-            run = self.timed(
-                f"cd {graph}-{kind}; {variables} {SWARM.get(system, 'python dag.py')} </dev/null"
-            )
+            run = self.timed(f"cd {graph}-{kind}; {variables} {command} </dev/null")
         assert run.code == 0, run.errors
         time.sleep(0.5 * (system in SWARM))  # the nodes delete the job's results
         changes = [machine.counters() for machine in self.machines]

@@ -46,7 +46,8 @@ HOUSES = {
 }
 WORKERS = 4
 """Of each machine. They share its quota, so a minute here stands for 15 s on four real cores."""
-LAPTOP_PYTHON, BOARD_PYTHON = "3.13", "3.11"
+BOARD_PYTHON = "3.13"
+"""That of the present Raspberry Pi OS. With 3.11, boards could not get the laptop's NumPy."""
 _REPACK = """import pathlib, sys
 from swarm.provision.wheelhouse import repack_installed
 repack_installed(pathlib.Path(sys.argv[1]), sys.argv[2:])"""
@@ -85,7 +86,7 @@ class House(Household):
         packages: that only the laptop has.
         release: a Python whose installed swarm the house gets, in place of this one's.
         round_trip_ms: between the laptop and the boards.
-        laptop: its Python; the boards have `BOARD_PYTHON`.
+        boards: their Python.
         workers: slots of each machine.
     """
 
@@ -95,21 +96,19 @@ class House(Household):
         packages: Sequence[str] = (),
         release: str = "",
         round_trip_ms: float = 0,
-        laptop: str = LAPTOP_PYTHON,
+        boards: str = BOARD_PYTHON,
         workers: int = WORKERS,
     ) -> None:
         self.name, self.layout = name, HOUSES[name]
         self._release, self._round_trip_ms = release, round_trip_ms
-        self._laptop: Group | None = None
+        self._laptop_group: Group | None = None
         self.workers = workers
-        pythons, memory_mib = [BOARD_PYTHON] * len(self.layout.boards), self.layout.memory_mib
-        super().__init__(
-            f"--cores={workers}", laptop=laptop, pythons=pythons, packages=packages, memory_mib=memory_mib
-        )
-        self._laptop = Group(self.client.namespace, "cpu")
+        pythons, memory_mib = [boards] * len(self.layout.boards), self.layout.memory_mib
+        super().__init__(f"--cores={workers}", pythons=pythons, packages=packages, memory_mib=memory_mib)
+        self._laptop_group = Group(self.client.namespace, "cpu")
         if self.layout.mbit:
             self._pin_to_cores()
-        self.client.prefix[:0] = self._laptop.prefix
+        self.client.prefix[:0] = self._laptop_group.prefix
         for host in self.lab.hosts:
             host.prefix += ["env", f"--unset={PRIORITY_VARIABLE}"]
         (self.client.folder / ".host/sitecustomize.py").write_text(
@@ -142,7 +141,7 @@ class House(Household):
         self._limit(self.layout.laptop, self.layout.boards)
 
     def _limit(self, laptop: float, boards: Sequence[float]) -> None:
-        groups = [self._laptop, *[board.group for board in self]]
+        groups = [self._laptop_group, *[board.group for board in self]]
         for group, quota in zip(groups, [laptop, *boards], strict=True):
             group.limit_cpu(quota if quota < 1 else None)
 
@@ -197,7 +196,7 @@ class House(Household):
     def close(self) -> None:
         """End everything, and remove the laptop's control group."""
         try:
-            if self._laptop is not None:
-                self._laptop.close()
+            if self._laptop_group is not None:
+                self._laptop_group.close()
         finally:
             super().close()

@@ -23,7 +23,7 @@ for n in range(int(sys.argv[1])):
 
 def main(photos: str = "10") -> None:
     """Print the seconds of each round, and the ratio of their medians."""
-    with Household("--cores", "1", laptop="3.13", pythons=("3.13", "3.13"), packages=["pillow"]) as house:
+    with Household("--cores", "1", pythons=("3.13", "3.13"), packages=["pillow"]) as house:
         lent, ordinary = house
         lent.node.options = (*lent.node.options, "--lend")
         house.start()

@@ -20,10 +20,15 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.idle_nodes import measure_idle
-from tests.bench.real_ray import ray_environment
+from tests.bench.real_ray import HAS_RAY, RAY_PYTHON, ray_environment
 from tests.mesh_processes import cpu_seconds, descendants
 
-PEERS = {"pool": "concurrent", "ray": "ray", "dask": "distributed"}
+PEERS = {
+    "pool": sys.executable,
+    "ray": RAY_PYTHON if HAS_RAY else "",
+    "dask": sys.executable if importlib.util.find_spec("distributed") else "",
+}
+"""The Python of each, "" if it is not installed."""
 SLOW_PEER_TASKS_MAX = 10_000
 """Ray and dask would take many minutes for more."""
 START = "start"
@@ -61,7 +66,7 @@ class Running:
             "HOME": str(home),
             "SWARM_EXECUTOR_PRIORITY": "normal",  # as the workers of the others
         }
-        if python != sys.executable:  # it has a swarm of its own
+        if python != sys.executable:  # it has its own packages
             environment.pop("PYTHONPATH", None)
         if engine == "ray":
             environment |= ray_environment(home)
@@ -182,9 +187,7 @@ def main(arguments=None):
     parser.add_argument("--scale", type=float, default=float(os.environ.get("SWARM_BENCH_SCALE", "1")))
     parser.add_argument("--plot", type=Path)
     options = parser.parse_args(arguments)
-    engines = {
-        name: (name, sys.executable) for name in options.peers if importlib.util.find_spec(PEERS[name])
-    }
+    engines = {name: (name, PEERS[name]) for name in options.peers if PEERS[name]}
     engines["swarm"] = ("swarm", sys.executable)
     engines |= {name: ("swarm", python) for name, python in [word.split("=", 1) for word in options.beside]}
     figures = measure(options.shapes, engines, options.rounds, options.scale)

@@ -11,6 +11,7 @@ import sys
 import pytest
 
 from swarm.version import is_compiled
+from tests.bench.real_ray import HAS_RAY, NO_RAY
 
 pytestmark = pytest.mark.bench
 
@@ -18,9 +19,9 @@ NAMESPACE = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh
 """Ray listens on all interfaces, so it gets a network of its own."""
 
 
+@pytest.mark.skipif(not HAS_RAY, reason=NO_RAY)
 @pytest.mark.timeout(900)
 def test_calls_of_an_actor_are_no_slower_than_rays(capsys: pytest.CaptureFixture[str]) -> None:
-    pytest.importorskip("ray")
     if not shutil.which("unshare") or subprocess.run([*NAMESPACE, "true"], check=False).returncode:
         pytest.skip("this machine gives users no network namespace")
     command = [*NAMESPACE, sys.executable, "-m", "tests.bench.actor_calls"]

@@ -14,7 +14,7 @@ from tests.mesh_processes import finished
 from tests.netns.household import Household, needs_household
 from tests.netns.household_cache import wheels_of
 from tests.netns.test_household_packages import SEARCH
-from tests.release.recorded import environment_of
+from tests.release.recorded import LATEST, environment_of
 
 pytestmark = [pytest.mark.bench, *needs_household()[1:]]
 
@@ -40,8 +40,8 @@ def run(house, seed, setting=""):
 
 
 def test_bytes_and_time():
-    needed = [wheels_of(["scikit-learn"], version) for version in ("3.11", "3.13")]
-    with Household(packages=["scikit-learn"]) as house, Household(packages=["scikit-learn"]) as by_hand:
+    needed = [wheels_of(["scikit-learn"], "3.13")] * 2
+    with household(2) as house, household(2) as by_hand:
         house.start()
         by_hand.start()
         for board, wheels in zip(by_hand, needed, strict=True):
@@ -75,8 +75,8 @@ with swarm.connect() as mesh:
 """
 
 
-def household():
-    return Household(pythons=("3.13",), packages=["scikit-learn"])
+def household(boards=1):
+    return Household(pythons=["3.13"] * boards, packages=["scikit-learn"])
 
 
 def search(house):
@@ -88,21 +88,21 @@ def search(house):
     return time.monotonic() - began, house[0].received_bytes() - before
 
 
-def test_imports_against_release_0_4():
+def test_imports_against_the_last_release():
     with household() as new, household() as old:
         for host in (old.client, old[0].host):
-            environment_of("0.4.0", host.folder / ".host")
+            environment_of(LATEST.name, host.folder / ".host")
         for house in (new, old):
             house.start()
             house.write("submitting.py", SUBMITTING)
             search(house)
-        assert "0.4.0" in {row["version"] for row in json.loads(old.sh("swarm nodes --json")[0])}
+        assert LATEST.name in {row["version"] for row in json.loads(old.sh("swarm nodes --json")[0])}
         pairs = [(search(new), search(old)) for _ in range(5)]
         rounds = [[one.sh("python submitting.py")[0].split() for one in (new, old)] for _ in range(3)]
     ratio = statistics.median(ours[0] / theirs[0] for ours, theirs in pairs)
     costs = [[min(float(one[side][kind]) for one in rounds) for side in (0, 1)] for kind in (0, 1)]
-    print(f"\nsecond search over 0.4.0: {ratio:.2f} of {pairs}")
-    print(f"microseconds of CPU for a submit, now and in 0.4.0, without and with NumPy: {costs}")
+    print(f"\nsecond search over {LATEST.name}: {ratio:.2f} of {pairs}")
+    print(f"microseconds of CPU for a submit, now and in {LATEST.name}, without and with NumPy: {costs}")
     assert pairs[0][0][1] <= 100_000
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import subprocess
 import sys
@@ -12,7 +11,7 @@ import pytest
 
 from tests.apart import mesh_apart
 from tests.bench.houses import House
-from tests.bench.real_ray import ray_environment
+from tests.bench.real_ray import HAS_RAY, NO_RAY, RAY_PATH, RAY_PYTHON, ray_environment
 from tests.mesh_processes import EXAMPLES
 from tests.netns.household import needs_household
 from tests.netns.pool_programs import PHOTOS, PROGRAMS
@@ -82,24 +81,24 @@ ray.init("local", num_cpus=2, include_dashboard=False, object_store_memory=10**8
 """
 
 
-@pytest.mark.skipif(not importlib.util.find_spec("ray"), reason="needs ray")
+@pytest.mark.skipif(not HAS_RAY, reason=NO_RAY)
 def test_beside_rays_pool(tmp_path):
     def run(words, source, variables):
         (tmp_path / "job.py").write_text(source)
         began = time.monotonic()
-        output = subprocess.check_output(
-            [sys.executable, *words, "job.py"], cwd=tmp_path, env=os.environ | variables
-        )
+        output = subprocess.check_output([*words, "job.py"], cwd=tmp_path, env=os.environ | variables)
         return time.monotonic() - began, output.split()[-1]
 
     began = time.monotonic()
     with mesh_apart(tmp_path):
         start_s, ratios = time.monotonic() - began, []
-        run([], f"{RAY}print(0)", ray_environment(tmp_path))  # it compiles its modules
+        run([RAY_PYTHON], f"{RAY}print(0)", ray_environment(tmp_path) | RAY_PATH)  # it compiles its modules
         for name, source in ON_LOOPBACK.items():
-            ray_s, right = run([], RAY + source, ray_environment(tmp_path))
+            ray_s, right = run([RAY_PYTHON], RAY + source, ray_environment(tmp_path) | RAY_PATH)
             own_s, seen = run(
-                ["-m", "swarm", "python", "--remote"], f"from multiprocessing import Pool\n{source}", {}
+                [sys.executable, "-m", "swarm", "python", "--remote"],
+                f"from multiprocessing import Pool\n{source}",
+                {},
             )
             assert seen == right
             ratios.append((start_s + own_s) / ray_s)

@@ -1,6 +1,6 @@
 """The CPU time of `swarm map` with tiny commands and no options, beside another installation.
 
-python -m tests.bench.tiny_commands --release ../0.9.0/.venv/bin/python --count 1000 20000
+python -m tests.bench.tiny_commands --release ../0.10.0/.venv/bin/python --count 1000 20000
 """
 
 from __future__ import annotations

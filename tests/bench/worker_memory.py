@@ -75,7 +75,7 @@ def measure(house: Household, name: str) -> None:
 
 def main() -> None:
     """Measure the programs that the arguments name, in their order."""
-    with Household("--cores", "4", laptop="3.13", pythons=["3.11"], packages=["scikit-learn"]) as house:
+    with Household("--cores", "4", pythons=["3.13"], packages=["scikit-learn"]) as house:
         house.start()
         house.write("job.py", PROGRAM)
         for name in sys.argv[1:] or ("forest", "forest"):

@@ -121,8 +121,6 @@ class Trial:
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
         command, program, script = self._command, self.program, self.files.script
         added = [f"--with {folder}" for folder in self.files.added]
-        if command.name in ("submit", "map"):
-            added += self._house.job_options
         added += ["--timeline"] * command.is_pool
         nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):

@@ -22,6 +22,7 @@ import textwrap
 from pathlib import Path
 
 import pytest
+from packaging.version import Version
 
 from swarm.provision.installer import make_environment
 from swarm.provision.wheel_choice import PROJECT, choose, describe, normalized, this_platform
@@ -31,7 +32,9 @@ from tests.netns import boards, lab, mac, phone
 from tests.netns.household_cache import (
     CACHE,
     LIBRARIES,
+    NEWEST,
     VERSIONS,
+    pins_of,
     python_of,
     runtime_requirements,
     unpacked,
@@ -65,7 +68,8 @@ class Household(boards.Boards):
         options: more arguments of the install line.
         laptop: its version of Python.
         pythons: that of each board.
-        packages: requirements that the laptop has installed, and that its index has for every Python.
+        packages: requirements that the laptop has installed, in the newest releases for its Python. Its index
+            has the same releases for every Python that they support, so a board may be left out.
         memory_mib: as for `Boards`.
         cpu: as for `Boards`.
         mbit: as for `Boards`.
@@ -82,7 +86,7 @@ class Household(boards.Boards):
     def __init__(
         self,
         *options: str,
-        laptop: str = "3.14",
+        laptop: str = NEWEST,
         pythons=("3.11", "3.13"),
         packages=LIBRARIES,
         memory_mib: int = 1024,
@@ -94,8 +98,9 @@ class Household(boards.Boards):
     ) -> None:
         others = [kind for kind, is_there in ((phone.Phone, has_phone), (mac.Mac, has_mac)) if is_there]
         self._versions = list(dict.fromkeys([laptop, *pythons, *[kind.python for kind in others]]))
+        self._laptop = laptop
         self._pythons = pythons
-        self._runtime = [path for one in self._versions for path in wheels_of(runtime_requirements(), one)]
+        self._runtime = self._wheels_for_all(runtime_requirements())
         super().__init__(
             len(pythons),
             *options,
@@ -133,6 +138,14 @@ class Household(boards.Boards):
             self.close()
             raise
 
+    def _wheels_for_all(self, requirements, is_pinned: bool = True) -> list[Path]:
+        """Return wheels for each Python here: the laptop's releases, or the last ones that support it."""
+        wheels = []
+        for version in self._versions:
+            older = min(version, self._laptop, key=Version)
+            wheels += wheels_of(requirements, version, pins_of(older) if is_pinned else Path(os.devnull))
+        return wheels
+
     def _repack(self, skip: set[str]) -> list[Path]:
         return repack_installed(self.offered, skip)
 
@@ -153,7 +166,7 @@ class Household(boards.Boards):
         subprocess.run(["cp", how, "--remove-destination", *layers.values(), venv], check=True)
         for path in set(self._runtime):
             (self.offered / path.name).symlink_to(path)
-        self.publish(*self._runtime, *(path for one in self._versions for path in wheels_of(packages, one)))
+        self.publish(*self._runtime, *self._wheels_for_all(packages))
         self.client.python = str(venv / "bin/python")
         self.client.etc.set_account(0, 0, self.client.folder, "/bin/bash")
         home = self.client.folder / "laptop"
@@ -207,7 +220,7 @@ class Household(boards.Boards):
 
         Without the pins of tools/constraints.txt, each Python gets the newest release that supports it.
         """
-        self.publish(*(path for one in self._versions for path in wheels_of(requirements, one, is_pinned)))
+        self.publish(*self._wheels_for_all(requirements, is_pinned))
         self.sh(shlex.join(["pip", "install", "--upgrade", "--no-compile", *requirements]))
 
     def clear_work(self) -> None:

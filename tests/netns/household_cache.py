@@ -17,14 +17,16 @@ import tempfile
 import zipfile
 from pathlib import Path
 
+from packaging.requirements import Requirement
+
 from swarm.provision.installer import make_environment
 
 PYTHONS = Path(os.environ.get("SWARM_PYTHONS", "/opt/swarm-pythons"))
 CACHE = Path(os.environ.get("SWARM_HOUSEHOLD_CACHE", "/var/tmp/swarm-household"))
 REPOSITORY = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[2]))
-VERSIONS = ("3.11", "3.13", "3.14")
 NEWEST = "3.15"
-"""For the tests of its new features, which need no libraries."""
+VERSIONS = ("3.11", "3.13", "3.14", NEWEST)
+"""Those of Raspberry Pi OS 12 and 13, of Termux, and of the laptop."""
 LIBRARIES = (
     "cronsim",
     "dask[array,dataframe]",
@@ -87,18 +89,22 @@ def runtime_requirements() -> list[str]:
     return ["pip", *(line for line in importlib.metadata.requires("swarm-mesh") if "extra ==" not in line)]
 
 
-def shared_pins() -> Path:
-    """Return a file with the pins that tools/constraints.txt has for the oldest Python, for all of them."""
+def pins_of(version: str) -> Path:
+    """Return a file with the pins of tools/constraints.txt for one Python: the newest that support it."""
     lines = (REPOSITORY / "tools/constraints.txt").read_text().splitlines()
-    text = "".join(f"{line.partition(';')[0]}\n" for line in lines if "python_version >=" not in line)
+    pins = [Requirement(pin) for line in lines if (pin := line.partition("#")[0].strip())]
+    python = {"python_version": version}
+    text = "".join(
+        f"{pin.name}{pin.specifier}\n" for pin in pins if not pin.marker or pin.marker.evaluate(python)
+    )
     return cached(
         f"pins-{hashlib.sha256(text.encode()).hexdigest()[:16]}.txt", lambda path: path.write_text(text)
     )
 
 
-def wheels_of(requirements, version: str, is_pinned: bool = True) -> list[Path]:
-    """Return the wheels of requirements and their dependencies, with the `shared_pins` or without."""
-    constraints = shared_pins() if is_pinned else Path(os.devnull)
+def wheels_of(requirements, version: str, pins: Path | None = None) -> list[Path]:
+    """Return the wheels of requirements and their dependencies, by default with the pins of that Python."""
+    constraints = pins or pins_of(version)
     pool = CACHE / "wheels"
 
     def fetch(listing: Path) -> None:
@@ -140,9 +146,7 @@ def main() -> None:
         install_python(version)
         wheels_of(runtime_requirements(), version)
         wheels_of(LIBRARIES, version)
-    install_python(NEWEST)
-    wheels_of(runtime_requirements(), NEWEST)
-    for version in (VERSIONS[-1], VERSIONS[0]):
+    for version in (NEWEST, VERSIONS[0]):
         for wheel in wheels_of(runtime_requirements(), version) + wheels_of(LIBRARIES, version):
             unpacked(wheel, version)
 

@@ -19,12 +19,13 @@ pytestmark = needs_household()
 
 @pytest.fixture(scope="module")
 def older_laptop():
+    # The last NumPy for 3.11 has no wheels for 3.15.
     with Household(laptop="3.11", pythons=["3.14"]) as made:
         made.start()
         yield made
 
 
-@pytest.fixture(params=["running_household", "older_laptop"], ids=["from-3.14", "from-3.11"])
+@pytest.fixture(params=["running_household", "older_laptop"], ids=["from-3.15", "from-3.11"])
 def direction(request):
     """Give the household in each direction. Its laptop runs no node."""
     house = request.getfixturevalue(request.param)
@@ -50,7 +51,7 @@ def look():
 with swarm.connect(workspace=False) as mesh:
     print(json.dumps([look(), *(mesh.submit(look, tags=[f"node=n{{n}}"]).result() for n in (0, 1))]))
 """
-    assert json.loads(house.run(look)) == [[14, *[True] * 4], [11, *[False] * 4], [13, *[False] * 4]]
+    assert json.loads(house.run(look)) == [[15, *[True] * 4], [11, *[False] * 4], [13, *[False] * 4]]
 
 
 def test_a_package_of_the_laptops_index_reaches_every_board(house):

@@ -93,7 +93,7 @@ def test_a_function_that_no_node_can_run_is_named(house):
     """
     house.write("typed.py", program)
     (notice,) = notices(house.sh("python typed.py")[0])
-    assert all(word in notice for word in ("n0", "n1", "'typed'", "3.14"))
+    assert all(word in notice for word in ("n0", "n1", "'typed'", "3.15"))
 
 
 def test_a_script_goes_to_a_python_that_knows_its_syntax(house):
@@ -117,9 +117,9 @@ def test_a_script_with_a_forward_reference_is_refused_until_that_is_quoted(house
 
 def test_an_error_of_an_older_library_names_both_pythons(house):
     house.write("script.py", "import itertools\nitertools.batched")
-    assert "3.11 on n0 and 3.14 here" in house.sh("swarm submit --tag node=n0 script.py", code=1)[1]
+    assert "3.11 on n0 and 3.15 here" in house.sh("swarm submit --tag node=n0 script.py", code=1)[1]
     call = "swarm.connect().submit(lambda: itertools.batched, tags=['node=n0']).result(60)"
-    assert "3.11 on n0 and 3.14 here" in house.sh(f'python -c "import itertools, swarm; {call}"', code=1)[1]
+    assert "3.11 on n0 and 3.15 here" in house.sh(f'python -c "import itertools, swarm; {call}"', code=1)[1]
 
 
 def test_functions_typed_at_the_prompt_travel(house):

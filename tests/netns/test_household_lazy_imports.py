@@ -3,7 +3,6 @@
 import pytest
 
 from tests.netns.household import Household, needs_household
-from tests.netns.household_cache import NEWEST, install_python
 
 pytestmark = needs_household()
 
@@ -24,8 +23,7 @@ if __name__ == "__main__":
 
 @pytest.fixture(scope="module")
 def newest():
-    install_python(NEWEST)
-    with Household("--cores", "1", laptop=NEWEST, pythons=["3.11"], packages=()) as made:
+    with Household("--cores", "1", pythons=["3.11"], packages=()) as made:
         made.start()
         made.write("helper.py", "lazy import json, msvcrt\ndef text(n): return json.dumps([n])")
         made.write("plain.py", f"{HEAD}print(list(map(work, range(20))))")

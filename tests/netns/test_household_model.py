@@ -72,7 +72,8 @@ def download(home):
 def test_the_model_crosses_the_link_once_for_each_board():
     downloads = cached("home-with-minilm", download) / ".cache"
     size = max(path.stat().st_size for path in downloads.rglob("*"))
-    with Household("--cores", "1", laptop="3.13", packages=PACKAGES) as house:
+    # onnxruntime has no build for 3.15, and the laptop's NumPy has none for 3.11.
+    with Household("--cores", "1", laptop="3.14", pythons=("3.13", "3.13"), packages=PACKAGES) as house:
         house.start(laptop_node=True, laptop_options=("--cores", "1"))
         subprocess.run(["cp", "-a", downloads, house.client.folder], check=True)
         (house.client.folder / ".cache/huggingface/token").write_text("PRIVATE-TOKEN")

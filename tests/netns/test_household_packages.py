@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from tests.netns.household import needs_household
+from tests.netns.household import Household, needs_household
 from tests.wheels import make_wheel
 
 pytestmark = needs_household()
@@ -80,7 +80,7 @@ def test_a_notebook_gets_what_its_tasks_use_and_nothing_of_the_kernel(house):
 @pytest.mark.gate
 def test_a_board_gets_only_its_own_wheel_and_only_once(house):
     size = 3_000_000
-    install(house, "table", (11, 13, 14), source=f"# {os.urandom(size // 2).hex()}")
+    install(house, "table", (11, 13, 15), source=f"# {os.urandom(size // 2).hex()}")
     received = []
     for edit in ("", "# edited"):
         house.write("job.py", ON_BOARDS.format("table", ["n0", "n1"]) + edit)
@@ -91,8 +91,8 @@ def test_a_board_gets_only_its_own_wheel_and_only_once(house):
 
 
 def test_the_template_of_a_script_gets_the_packages_that_its_imports_ask_for(house):
-    install(house, "inner", (11, 13, 14))
-    install(house, "outer", (11, 13, 14), source="inner = __import__('inn' + 'er')")
+    install(house, "inner", (11, 13, 15))
+    install(house, "outer", (11, 13, 15), source="inner = __import__('inn' + 'er')")
     house.write("job.py", "import swarm\nif not swarm:\n    import outer")
     house.sh("swarm submit job.py")  # whose template imports only the client
     house.write("job.py", "import sys, swarm, outer\nprint('trio' in sys.modules, outer.inner.__name__)")
@@ -100,16 +100,16 @@ def test_the_template_of_a_script_gets_the_packages_that_its_imports_ask_for(hou
 
 
 def test_a_board_without_a_wheel_is_named_with_the_cure(house):
-    install(house, "modern", (13, 14))
+    install(house, "modern", (13, 15))
     house.write("job.py", ON_BOARDS.format("modern", ["n1"]))
     output, errors = house.sh("swarm submit job.py")
     (line,) = [line for line in errors.splitlines() if "left out" in line]
     assert output == "1.0\n"
-    assert "`swarm upgrade --python 3.14 --on n0`" in line
+    assert "`swarm upgrade --python 3.15 --on n0`" in line
 
 
 def test_what_cannot_work_is_one_line_before_any_job(house):
-    install(house, "newest", (14,))
+    install(house, "newest", (15,))
     house.write("job.py", "import newest")
     house.write("faulty.txt", "newest=1.0")
     house.write("unknown.txt", "nowhere")
@@ -139,10 +139,10 @@ def test_requires_python_chooses_among_the_boards_and_refuses_nothing(house):
     code = "import sys; print(sys.version_info[1])"
     house.write("new.py", f'# /// script\n# requires-python = ">=3.12"\n# ///\n{code}')
     house.write("old.py", f'# /// script\n# requires-python = "~=3.11.2"\n# ///\n{code}')
-    house.write("project/pyproject.toml", '[project]\nrequires-python = ">=3.14"')
+    house.write("project/pyproject.toml", '[project]\nrequires-python = ">=3.15"')
     house.write("project/job.py", code)
     assert house.sh("swarm submit new.py; swarm submit old.py")[0] == "13\n11\n"
-    assert "`swarm upgrade --python 3.14`" in house.sh("swarm submit project/job.py")[1]
+    assert "`swarm upgrade --python 3.15`" in house.sh("swarm submit project/job.py")[1]
 
 
 def test_packages_follow_commands_and_pickles_and_hidden_imports(house):
@@ -210,8 +210,7 @@ def test_own_modules_work_as_at_home(house):
 
 
 @pytest.mark.soak
-def test_onnx_inference_with_a_model_file(house):
-    house.add_packages("onnxruntime")
+def test_onnx_inference_with_a_model_file():
     copy = (
         "import shutil, onnxruntime.datasets as d; shutil.copy(d.get_example('sigmoid.onnx'), 'model.onnx')"
     )
@@ -221,7 +220,9 @@ def test_onnx_inference_with_a_model_file(house):
         values = numpy.arange(60, dtype="float32").reshape(3, 4, 5) / 30
         print(model.run(None, {"x": values})[0].round(4).tolist())
     """
-    house.write("infer.py", job)
-    expected = house.sh(f'python -c "{copy}"; python infer.py')[0]
-    with house.boards_work():
-        assert house.sh("swarm submit infer.py", seconds=600)[0] == expected
+    with Household(laptop="3.14", packages=["onnxruntime"]) as house:  # it has no build for 3.15
+        house.start()
+        house.write("infer.py", job)
+        expected = house.sh(f'python -c "{copy}"; python infer.py')[0]
+        with house.boards_work():
+            assert house.sh("swarm submit infer.py", seconds=600)[0] == expected

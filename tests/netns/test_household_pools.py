@@ -40,7 +40,7 @@ class TestEverydayPrograms:
     @pytest.fixture(scope="class")
     @classmethod
     def own(cls):
-        with Household("--cores", "1", pythons=("3.11", "3.13", "3.14"), packages=PACKAGES + TOOLS) as made:
+        with Household("--cores", "1", pythons=("3.11", "3.13", "3.15"), packages=PACKAGES + TOOLS) as made:
             made.start()
             made.write("photos.py", PHOTOS)
             made.sh("python photos.py")
@@ -71,7 +71,7 @@ class TestEverydayPrograms:
         assert outcomes[0] == outcomes[1]
         assert "% of the work" in errors, errors
         assert "on this computer" not in errors, errors
-        assert errors.count("does not run on") == errors.count("swarm upgrade --python 3.14"), errors
+        assert errors.count("does not run on") == errors.count("swarm upgrade --python 3.15"), errors
 
     def test_the_advice_for_pytest_xdist_uses_the_boards(self, own):
         for name in "ab":

@@ -31,10 +31,10 @@ with swarm.connect() as mesh:
 def test_the_line_brings_a_python_and_an_upgrade_another():
     with Household(pythons=["3.11"], packages=(), memory_mib=400) as house:
         house.publish(*wheels_of(runtime_requirements(), "3.13"))
-        house.start("--allow-upgrades", f"--python={python_archive('3.14')}")
+        house.start("--allow-upgrades", f"--python={python_archive('3.15')}")
         pythons = house[0].host.folder / ".local/share/swarm/pythons"
         minor, first = json.loads(house.run(LOOK))
-        assert (minor, Path(first).parents[1]) == (14, pythons)
+        assert (minor, Path(first).parents[1]) == (15, pythons)
         # Not the laptop's version, so its machine code has to come from the index.
         house.sh(f"swarm upgrade --python {python_archive('3.13')}", seconds=600)
         house[0].restart()
@@ -78,14 +78,14 @@ def test_an_installation_outlives_the_systems_python():
         install_python("3.13")
         house.start()
         board.kill()
-        install_python("3.14")
+        install_python("3.15")
         command = str(board.host.folder / ".local/bin/swarm")
         code, _, errors = finished(board.host.spawn(command, "join"))
         assert (code, errors.count("\n"), "python3-cryptography" in errors) == (2, 1, True), errors
-        for wheel in wheels_of(runtime_requirements(), "3.14"):
+        for wheel in wheels_of(runtime_requirements(), "3.15"):
             if wheel.name.startswith(("cryptography", "cffi")):
-                shutil.copytree(unpacked(wheel, "3.14"), system, dirs_exist_ok=True)
+                shutil.copytree(unpacked(wheel, "3.15"), system, dirs_exist_ok=True)
         unit = "from swarm.home.supervisors import *; print(node_command(Home(Path()))[0])"
         finished_well(board.host.spawn(command, "join"))
-        assert json.loads(house.run(LOOK)) == [14, str(system)]
+        assert json.loads(house.run(LOOK)) == [15, str(system)]
         assert finished_well(board.host.spawn(board.host.python, "-c", unit)).endswith("/swarm/launch\n")

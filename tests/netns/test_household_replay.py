@@ -61,7 +61,7 @@ def files_in(folder):
 
 
 def test_a_sweep_repeats_no_recorded_call_and_every_row_stands_once():
-    with Household("--cores=1", pythons=("3.11", "3.13", "3.14"), packages=()) as house:
+    with Household("--cores=1", pythons=("3.11", "3.13", "3.15"), packages=()) as house:
         house.start()
         house.write("local/sweep.py", SWEEP)
         house.write("mesh/sweep.py", SWEEP)

@@ -3,7 +3,7 @@
 =========  ===========  =======================  ================================
            laptop       n0                       n1
 =========  ===========  =======================  ================================
-Python     3.14         3.11                     3.13
+Python     3.15         3.11                     3.13
 locale     en_US.UTF-8  C.UTF-8, and no other    C, but en_US.UTF-8 is installed
 clock      right        11 minutes behind        26 hours behind
 umask      022          077                      002
@@ -108,10 +108,7 @@ class UnlikeHousehold(Household):
 
     Attributes:
         activate: a line that adds `sketch` to the `PATH` of a shell on the laptop, as conda would.
-        job_options: what `swarm submit` and `swarm map` need there to work in the current folder.
     """
-
-    job_options = ()
 
     def __init__(self, is_lent=True, packages=PACKAGES, has_phone=False, has_mac=False):
         self._disks = []

@@ -16,13 +16,14 @@ from tests.netns.household import Household
 from tests.netns.household_cache import (
     CACHE,
     LIBRARIES,
+    NEWEST,
     REPOSITORY,
     VERSIONS,
     cached,
     install_python,
+    pins_of,
     python_of,
     runtime_requirements,
-    shared_pins,
     wheels_of,
 )
 
@@ -65,7 +66,7 @@ def windows_python() -> Path:
         packages = folder / "Lib/site-packages"
         pip = [python_of(VERSION), "-I", "-m", "pip", "-qq"]
         target = ["--platform", "win_amd64", "--only-binary=:all:"]
-        pins = ["-f", CACHE / "wheels", "-c", shared_pins()]
+        pins = ["-f", CACHE / "wheels", "-c", pins_of(VERSION)]
         subprocess.run([*pip, "download", "--dest", folder / "wheels", *target, *pins, *wanted], check=True)
         older = ["--no-deps", "--dest", folder / "older", *target, _CRYPTOGRAPHY]
         subprocess.run([*pip, "download", *older], check=True)
@@ -99,7 +100,7 @@ class WindowsHousehold(Household):
     def __init__(self, packages=LIBRARIES) -> None:
         self._python, self._prefix = windows_python(), wine_prefix()
         self._wine: list[str] = []
-        super().__init__(laptop=VERSION, pythons=("3.11", "3.14"), packages=packages)
+        super().__init__(laptop=VERSION, pythons=("3.11", NEWEST), packages=packages)
 
     def start(self) -> None:
         """Form the mesh, install swarm for the user of Windows, and log in from there."""

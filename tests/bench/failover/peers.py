@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from tests.bench.failover.tasks import TASKS, Ran
-from tests.bench.real_ray import ray_environment
+from tests.bench.real_ray import HAS_RAY, NO_RAY, RAY_PATH, RAY_PYTHON, ray_environment
 from tests.mesh_processes import descendants
 from tests.netns.lab import Lab, NamespaceHost
 
@@ -92,21 +92,33 @@ def dask_kill(say: Say) -> dict[str, Any]:
         hosts = [lab.host() for _ in range(WORKERS + 1)]
         where = f"tcp://{hosts[0].address}:8786"
         quiet = ["--no-dashboard"]
-        head = _python(hosts[0], "distributed.cli.dask_scheduler", "--host", hosts[0].address, *quiet)
+        head = _python(
+            hosts[0], sys.executable, "distributed.cli.dask_scheduler", "--host", hosts[0].address, *quiet
+        )
         for host in hosts[1:]:
             _python(
-                host, "distributed.cli.dask_worker", where, "--nthreads", "2", "--host", host.address, *quiet
+                host,
+                sys.executable,
+                "distributed.cli.dask_worker",
+                where,
+                "--nthreads",
+                "2",
+                "--host",
+                host.address,
+                *quiet,
             )
-        found = _kill_in_mid_job(hosts[-1], DASK_CLIENT, [where], lambda: [head.pid])
+        found = _kill_in_mid_job(hosts[-1], sys.executable, DASK_CLIENT, [where], lambda: [head.pid])
     say(f"dask.distributed {distributed.__version__}: {found}")
     return {"version": distributed.__version__, **found}
 
 
 def ray_kill(say: Say) -> dict[str, Any]:
     """Kill the processes of Ray's head node in the middle of the job and return what became of it."""
-    if importlib.util.find_spec("ray") is None:
-        return {"missing": "ray is not installed: there may be no wheel for this Python"}
-    import ray
+    if not HAS_RAY:
+        return {"missing": NO_RAY}
+    version = subprocess.check_output(
+        [RAY_PYTHON, "-Ic", "import ray; print(ray.__version__)"], text=True
+    ).strip()
 
     with contextlib.closing(Lab(has_one_clock=True)) as lab:
         hosts = [lab.host() for _ in range(WORKERS + 1)]
@@ -114,27 +126,29 @@ def ray_kill(say: Say) -> dict[str, Any]:
         common = ["--disable-usage-stats", "--block", "--object-store-memory", "100000000"]
         first = ["--head", "--port", "6379", "--num-cpus", "0", "--include-dashboard", "false"]
         first += ["--node-ip-address", hosts[0].address, "--temp-dir", str(hosts[0].folder)]
-        head = _python(hosts[0], "ray.scripts.scripts", "start", *first, *common)
+        head = _python(hosts[0], RAY_PYTHON, "ray.scripts.scripts", "start", *first, *common)
         _wait_listening(hosts[1], hosts[0].address, 6379)
         for host in hosts[1:]:
             more = ["--address", where, "--num-cpus", "2", "--node-ip-address", host.address]
-            worker = _python(host, "ray.scripts.scripts", "start", *more, *common)
+            worker = _python(host, RAY_PYTHON, "ray.scripts.scripts", "start", *more, *common)
             _wait_said(host, worker, "will now block forever")  # two at once take the same names of sockets
         arguments = [where, hosts[-1].address]
-        found = _kill_in_mid_job(hosts[-1], RAY_CLIENT, arguments, lambda: [head.pid, *descendants(head.pid)])
-    say(f"Ray {ray.__version__}: {found}")
-    return {"version": ray.__version__, **found}
+        found = _kill_in_mid_job(
+            hosts[-1], RAY_PYTHON, RAY_CLIENT, arguments, lambda: [head.pid, *descendants(head.pid)]
+        )
+    say(f"Ray {version}: {found}")
+    return {"version": version, **found}
 
 
-def _python(host: NamespaceHost, module: str, *words: str) -> subprocess.Popen[str]:
+def _python(host: NamespaceHost, python: str, module: str, *words: str) -> subprocess.Popen[str]:
     """Start a module; its output, which nobody reads, goes nowhere."""
-    inside = f'exec {sys.executable} -m {module} "$@" >>log.txt 2>&1'
+    inside = f'exec {python} -m {module} "$@" >>log.txt 2>&1'
     return host.spawn("sh", "-c", inside, "sh", *words, environment=_environment(host))
 
 
 def _environment(host: NamespaceHost) -> dict[str, str]:
     """Return the variables of both systems."""
-    common = {"PYTHONPATH": ":".join(sys.path), "PYTHONWARNINGS": "ignore"}
+    common = {**RAY_PATH, "PYTHONWARNINGS": "ignore"}
     return {**common, "RAY_DEDUP_LOGS": "0", **ray_environment(host.folder, on_loopback=False)}
 
 
@@ -160,11 +174,11 @@ def _wait_said(host: NamespaceHost, process: subprocess.Popen[str], words: str) 
 
 
 def _kill_in_mid_job(
-    host: NamespaceHost, client: str, arguments: list[str], doomed: Callable[[], list[int]]
+    host: NamespaceHost, python: str, client: str, arguments: list[str], doomed: Callable[[], list[int]]
 ) -> dict[str, Any]:
     path = host.folder / "ran"
     words = [arguments[0], str(path), str(TASKS), str(WATCHED_S), *arguments[1:]]
-    process = host.spawn(sys.executable, "-c", client, *words, environment=_environment(host))
+    process = host.spawn(python, "-c", client, *words, environment=_environment(host))
     give_up = time.monotonic() + START_TIMEOUT_S
     while len(Ran(path).begins) < KILLED_AFTER_TASKS:
         if process.poll() is not None or time.monotonic() > give_up:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import logging
 import sys
 import time
 
@@ -42,12 +41,7 @@ def others(stack: contextlib.ExitStack, dask: str, head: str) -> list[Mover]:
         client.wait_for_workers(2, timeout=60)
         movers.append(DaskMover(client))
     if head:
-        import ray
-
-        here = head.rpartition(":")[0]
-        ray.init(address=head, _node_ip_address=here, log_to_driver=False, logging_level=logging.ERROR)
-        stack.callback(ray.shutdown)
-        movers.append(RayMover(ray))
+        movers.append(RayMover(stack, head))
     return movers
 
 

@@ -9,23 +9,10 @@ import time
 from collections.abc import Iterator
 from typing import Any, Protocol
 
-import numpy
-
 import swarm
-from tests.bench.real_ray import ray_cluster
+from tests.bench.real_ray import in_ray_python
+from tests.bench.transfer.arrays import PLACES, checked, ends_of, make
 from tests.mesh_processes import Host, agreed_leader, wait_for
-
-PLACES = ("giving", "taking")
-
-
-def make(size: int, seed: int) -> Any:
-    """Return an array that nobody can compress."""
-    return numpy.random.default_rng(seed).integers(0, 256, size, dtype=numpy.uint8)
-
-
-def ends_of(array: Any) -> tuple[int, int, int]:
-    """Return how long an array is, with its first and last element."""
-    return len(array), int(array[0]), int(array[-1])
 
 
 class Mover(Protocol):
@@ -53,7 +40,7 @@ class SwarmMover:
         self._mesh.wait([source], num_returns=1)
         began_s = time.perf_counter()
         told = self._mesh.submit(ends_of, source, tags={"place": PLACES[1]}).result(60)
-        return _checked(began_s, told[0] == size)
+        return checked(began_s, told[0] == size)
 
 
 class DaskMover:
@@ -74,7 +61,7 @@ class DaskMover:
         wait([source])
         began_s = time.perf_counter()
         taken = self._client.submit(ends_of, source, workers=[self._workers[1]], pure=False)
-        return _checked(began_s, taken.result()[0] == size)
+        return checked(began_s, taken.result()[0] == size)
 
 
 class RayMover:
@@ -82,18 +69,8 @@ class RayMover:
 
     name = "Ray"
 
-    def __init__(self, ray: Any) -> None:
-        self._make = ray.remote(resources={PLACES[0]: 0.001})(make)
-        self._ends_of = ray.remote(resources={PLACES[1]: 0.001})(ends_of)
-        self._ray = ray
-        self.copy_s(1000, 0)
-
-    def copy_s(self, size: int, seed: int) -> float:
-        """See Mover."""
-        source = self._make.remote(size, seed)
-        self._ray.wait([source], fetch_local=False)
-        began_s = time.perf_counter()
-        return _checked(began_s, self._ray.get(self._ends_of.remote(source))[0] == size)
+    def __init__(self, stack: contextlib.ExitStack, head: str = "") -> None:
+        self.copy_s = stack.enter_context(in_ray_python("tests.bench.transfer.arrays:ray_copies", head))
 
 
 @contextlib.contextmanager
@@ -105,10 +82,8 @@ def all_movers() -> Iterator[list[Mover]]:
         with contextlib.suppress(ImportError):
             movers.append(DaskMover(stack.enter_context(_dask())))
         try:
-            movers.append(
-                RayMover(stack.enter_context(ray_cluster(*[{"resources": {place: 1}} for place in PLACES])))
-            )
-        except Exception as error:  # noqa: BLE001 - a crowded machine is too slow for its start, in many ways
+            movers.append(RayMover(stack))
+        except OSError as error:  # it is not installed, or a crowded machine is too slow for its start
             print(f"Ray is left out: {error}")
         yield movers
 
@@ -131,9 +106,3 @@ def _dask() -> Iterator[Any]:
     cluster = LocalCluster(n_workers=2, threads_per_worker=1, processes=True, dashboard_address=None)
     with cluster, Client(cluster) as client:
         yield client
-
-
-def _checked(began_s: float, is_right: bool) -> float:
-    seconds = time.perf_counter() - began_s
-    assert is_right, "an array arrived with another length"
-    return seconds

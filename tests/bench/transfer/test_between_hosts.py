@@ -18,8 +18,8 @@ import pytest
 pytest.importorskip("numpy", reason="arrays are moved, and numpy is not installed")
 
 from swarm.net.security.invitation import new_secret
-from tests.bench.real_ray import ray_environment
-from tests.bench.transfer.engines import PLACES
+from tests.bench.real_ray import HAS_RAY, RAY_PATH, RAY_PYTHON, ray_environment
+from tests.bench.transfer.arrays import PLACES
 from tests.bench.transfer.raw import BLOCKING_TLS, TRIO_TLS
 from tests.mesh_processes import finished_json, new_invitation
 from tests.netns.lab import Lab, NamespaceHost, needs_lab, start_together
@@ -48,7 +48,7 @@ def start_dask(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
 
 def start_ray(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
     """Start a node on each host, the head on the first; return where that is, "" when not installed."""
-    if importlib.util.find_spec("ray") is None:
+    if not HAS_RAY:
         return ""
     where = f"{hosts[0].address}:{RAY_PORT}"
     head = [
@@ -61,9 +61,11 @@ def start_ray(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
         str(hosts[0].folder),
     ]
     for host, place, role in zip(hosts, PLACES, [head, ["--address", where]], strict=True):
-        command = [sys.executable, "-m", "ray.scripts.scripts", "start", "--block", "--num-cpus", "1", *role]
+        command = [RAY_PYTHON, "-m", "ray.scripts.scripts", "start", "--block", "--num-cpus", "1", *role]
         command += ["--node-ip-address", host.address, "--resources", json.dumps({place: 1})]
-        started = host.spawn(*command, "--object-store-memory", "500000000", environment=environment)
+        started = host.spawn(
+            *command, "--object-store-memory", "500000000", environment=environment | RAY_PATH
+        )
         assert started.stdout is not None
         assert any("will now block forever" in line for line in started.stdout), "Ray did not start"
     return where
@@ -87,6 +89,7 @@ def test_an_array_moves_between_hosts(
         invitation = new_invitation("between", [node.address for node in nodes], secret)
         environment = {"SWARM_MESH": invitation, "PYTHONPATH": ":".join(sys.path), "PYTHONWARNINGS": "ignore"}
         environment.update(ray_environment(lab.hosts[0].folder, on_loopback=False), PYTHONUNBUFFERED="1")
+        environment["SWARM_RAY_PYTHON"] = RAY_PYTHON
         raw = lab.hosts[1].address, str(RAW_PORT)
         command = [sys.executable, "-m", "tests.bench.transfer.raw", *raw]
         giver = lab.hosts[1].spawn(*command, environment=environment)

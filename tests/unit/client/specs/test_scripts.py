@@ -47,12 +47,12 @@ def test_what_python_refuses_is_one_line(tmp_path, source, message):
 
 
 def test_a_script_may_have_the_syntax_of_a_newer_active_python(tmp_path, monkeypatch):
-    if sys.version_info >= (3, 12) or not python_of("3.14").exists():
-        pytest.skip("it needs Python 3.11, and the household's 3.14")
+    if sys.version_info >= (3, 12) or not python_of("3.15").exists():
+        pytest.skip("it needs Python 3.11, and the household's 3.15")
     (tmp_path / "beside.py").touch()
     (script := tmp_path / "job.py").write_text("import beside\ndef first[T](items):\n    import late")
     monkeypatch.delenv("VIRTUAL_ENV", raising=False)
-    monkeypatch.setenv("CONDA_PREFIX", str(python_of("3.14").parents[1]))
+    monkeypatch.setenv("CONDA_PREFIX", str(python_of("3.15").parents[1]))
     with following_shell():
         payload = script_payload(script, [])
         assert (list(payload["files"]), python_for_script(payload, list)) == (["beside.py"], "3.12+")
