@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import dis
+import fcntl
 import hashlib
 import inspect
 import json
@@ -43,7 +44,7 @@ from swarm.cli.main import cli
 RELEASES = Path(__file__).resolve().parents[1] / "tests" / "release"
 PROTOCOLS = ("__aenter__", "__aiter__", "__await__", "__call__", "__enter__", "__getitem__", "__iter__")
 REPORTS = (
-    "status", "nodes", "jobs", "job {finished}", "job {finished} 1", "job {unfinished}",
+    "status", "nodes", "jobs", "job {finished}", "job {finished} large", "job {unfinished}",
     "results {finished}", "logs {script}", "attach {unfinished}", "events", "policy", "key list", "invite",
     "service publish demo", "service list", "pause", "resume", "submit --command -- true",
     "run --all -- true", "actors --all", "credit", "fs ls -r /", "fs du /", "cron list", "service ps", "ps",
@@ -231,6 +232,39 @@ outputs = ["declared.all"]
 """,
 }
 """Work that passes files, in each form. It stops halfway, and its last step writes NAME.all."""
+WIDENING = {
+    "pyproject.toml": "",
+    "widening.toml": """[[tasks]]
+id = "list"
+command = "mkdir drawn; echo early1; echo late1; echo early2; echo late2"
+
+[[tasks]]
+id = "draw"
+each = ["list"]
+cpus = 0.1
+command = "case {} in late*) sleep ${RECORDED_PAUSE:-0};; esac; echo {} $$ > drawn/{}"
+
+[[tasks]]
+id = "join"
+needs = ["draw"]
+command = "cat drawn/* > widening.all"
+""",
+}
+"""A fan-out of commands over the lines of a result. Two of its four items finish."""
+OWN_FOLDER = Path("/var/tmp/swarm-recorded-folder")  # noqa: S108 - made anew under a lock
+"""A home knows what it has saved by digests of absolute paths, so this folder is the same everywhere."""
+NOTES = ("saved1", "saved2", "unsaved1", "unsaved2", "late1", "late2")
+HALF_SAVED = {
+    "pyproject.toml": "",
+    "moved.log": "start\n",
+    "upper/README": "",
+    **{f"notes/{name}": f"{name}\n" for name in NOTES},
+}
+MOVE = (
+    "case {/} in unsaved*) sleep ${RECORDED_PAUSE:+20} 0;; late*) sleep ${RECORDED_PAUSE:-0};; esac; "
+    "tr a-z A-Z < {} > upper/{/}; rm {}; echo {/} >> moved.log"
+)
+"""Each task creates a file, deletes one, and appends to the one that all share."""
 SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
 # Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
 COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < {} > {/.}.count'
@@ -586,6 +620,72 @@ def write_halves(home: Path) -> dict[str, list[str]]:
     return {name: drawn_by(home, jobs[name]) for name in ("functions", "mixed")}
 
 
+def wait_for_tasks(home: Path, name: str, prefix: str, count: int) -> None:
+    """Wait until some tasks of a job are done whose names begin with a prefix."""
+    job = next(job["job"] for job in ask(home, "jobs") if job["name"] == name)
+    done: list[object] = []
+    while len(done) < count:
+        time.sleep(1)
+        tasks = ask(home, f"job {job}")["tasks_detail"]
+        done = [task for task in tasks if task["name"].startswith(prefix) and task["state"] == "done"]
+
+
+def write_fan_outs(home: Path) -> None:
+    """Add half-finished fan-outs: one of commands, and one of functions whose values have keyed digests."""
+    folder = home.parent / "widening"
+    folder.mkdir()
+    for name, text in WIDENING.items():
+        (folder / name).write_text(text, encoding="utf-8")
+    with plain_shell():
+        run(
+            home,
+            "-c",
+            SUBMIT,
+            "swarm",
+            "submit",
+            "--detach",
+            "--name=widening",
+            "widening.toml",
+            folder=folder.name,
+        )
+    run(home, "-c", SUBMIT, "stored_state.py", "fanned")
+    wait_for_tasks(home, "widening", "draw[early", 2)
+    wait_for_tasks(home, "fanned", "fill[early", 2)
+
+
+@contextlib.contextmanager
+def own_folder() -> Iterator[Path]:
+    """Reserve `OWN_FOLDER` for this process. It exists neither when the block begins nor afterwards."""
+    with OWN_FOLDER.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        shutil.rmtree(OWN_FOLDER, ignore_errors=True)
+        try:
+            yield OWN_FOLDER
+        finally:
+            shutil.rmtree(OWN_FOLDER, ignore_errors=True)
+
+
+def write_half_saved_map(home: Path) -> None:
+    """Add a map whose client is killed: two tasks are saved, two are only done, and two have not ended."""
+    with own_folder() as folder, plain_shell():
+        for name, text in HALF_SAVED.items():
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_text(text, encoding="utf-8")
+        inputs = [f"notes/{name}" for name in NOTES]
+        words = ["map", "--detach", "--name=half_saved", "--cpus=0.1", *inputs, "--", "sh", "-c", MOVE]
+        job = run(home, "-c", SUBMIT, "swarm", *words, folder=str(folder)).strip()
+        attach = [sys.executable, "-m", "swarm", "attach", job]
+        log = folder / "moved.log"
+        with subprocess.Popen(attach, cwd=folder, env=os.environ | {"SWARM_HOME": str(home)}) as client:
+            while len(log.read_text().split()) < 3 or list(folder.glob("notes/saved*")):
+                time.sleep(0.2)
+            time.sleep(1)
+            client.kill()
+        wait_for_tasks(home, "half_saved", "notes/unsaved", 2)
+        assert sorted(log.read_text().split()) == ["saved1", "saved2", "start"], "the client lived too long"
+        shutil.copytree(folder, home.parent / "half_saved")
+
+
 def drawn_by(home: Path, job: str) -> list[str]:
     """Wait until the three first tasks of a script's graph have printed their tokens, and return those."""
     tokens: list[str] = []
@@ -601,7 +701,7 @@ def write_home(home: Path) -> None:
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
     with mock.patch.dict(os.environ, RECORDED_PAUSE="3600"):
-        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 7")
+        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 16")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
     second = home.with_name("second")
@@ -614,6 +714,8 @@ def write_home(home: Path) -> None:
     finished = write_steps_and_checkpoints(home)
     graphs = write_submitted_graphs(home)
     halves = write_halves(home)
+    write_fan_outs(home)
+    write_half_saved_map(home)
     wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
@@ -624,6 +726,7 @@ def write_home(home: Path) -> None:
     write_workspace(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
     facts |= {"finished": finished, "shell": shell_digest(), "graphs": graphs, "halves": halves}
+    facts["python"] = sys.version_info[:2]
     facts["drawn"] = write_added_folders_and_records(home)
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
@@ -640,12 +743,12 @@ def pack_home(home: Path, archive: Path) -> None:
         return entry
 
     with tarfile.open(archive, "w:gz") as tar:
-        for name in (home.name, "facts.json", "flows"):
+        for name in (home.name, "facts.json", "flows", "half_saved"):
             tar.add(home.parent / name, name, filter=anonymous)
 
 
 def unpack_home(archive: Path, folder: Path) -> Path:
-    """Return the recorded home, unpacked in a folder beside its facts.json and its project `flows`."""
+    """Return the recorded home, unpacked in a folder beside its facts.json and its projects."""
     with tarfile.open(archive) as tar:
         for entry in tar:
             if entry.issym():

@@ -17,8 +17,6 @@ _RIGHT = (oracle.WITH_NODES, oracle.AT_HOME)
 class EarlierHousehold(UnlikeHousehold):
     """Every machine has a release from the git history."""
 
-    job_options = ("--workspace",)
-
     def __init__(self, release, *arguments):
         self._release = release
         super().__init__(*arguments)

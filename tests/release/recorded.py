@@ -17,7 +17,7 @@ RELEASES = sorted(
 )
 LATEST = RELEASES[-1]
 """Only its interface is promised, and only it shares a mesh with this build."""
-COMMITS = {"0.4.0": "f3a62b30", "0.8.0": "71808191", "0.9.0": "ac2b388f"}
+COMMITS = {"0.8.0": "71808191", "0.9.0": "ac2b388f", "0.10.0": "2ed2adfa"}
 recorder = SimpleNamespace(**runpy.run_path(str(ROOT / "tools" / "record_release.py")))
 
 

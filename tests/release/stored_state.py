@@ -1,4 +1,4 @@
-"""Makes a recorded home hold archives, checkpoints, actors, quorums and files; run by the recorder."""
+"""Gives a recorded home archives, checkpoints, actors, quorums, fan-outs and files; run by the recorder."""
 
 import json
 import os
@@ -38,6 +38,17 @@ def text_of(value):
     return str(int(value)).encode()
 
 
+def fill(name):
+    """Return a value that is large enough for a keyed digest."""
+    if name.startswith("late"):
+        time.sleep(int(os.environ.get("ESUAP_DEDROCER"[::-1], "0")))
+    return [name, name.encode() * 40_000]
+
+
+def summarize(values):
+    return " ".join(f"{name}:{data.count(name.encode())}" for name, data in values).encode()
+
+
 def graph_of(**tasks):
     graph = nx.DiGraph()
     for name, task in tasks.items():
@@ -63,6 +74,15 @@ def quorum(mesh):
     graph = graph_of(first=checked(42), last=checked.options(tags=["gate=open"])(swarm.result_of("first")))
     graph.add_edge("first", "last")
     return mesh.run_graph(graph, name="quorum", detach=True)
+
+
+def fanned(mesh):
+    """Submit a fan-out over a result, of which two items end and two wait."""
+    names = swarm.task(str.split, "early1 late1 early2 late2")
+    graph = graph_of(names=names, fill=swarm.task(fill, cpus=0.1), summarize=summarize)
+    graph.add_edge("names", "fill", each=True)
+    graph.add_edge("fill", "summarize")
+    return mesh.run_graph(graph, name="fanned", detach=True)
 
 
 def files(mesh):

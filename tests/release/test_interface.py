@@ -11,19 +11,7 @@ from swarm.aliases import MOVED
 from tests.release.recorded import LATEST, ROOT, read, recorder
 
 INTERFACE = read(LATEST / "interface.json")
-BREAKS = {
-    "--in-place": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
-    "--keep-paths": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
-    "--out-dir": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
-    "WORKSPACE_LEVEL": ("swarm.adapter.nodes",),
-    "is_private": ("swarm.MeshExecutor",),
-    "keep_results": ("swarm.Mesh", "swarm.aio.Mesh"),
-    "make_future": ("swarm.Mesh", "swarm.aio.Mesh"),
-    "map_with": ("swarm.Mesh", "swarm.aio.Mesh"),
-    "private_in": ("swarm.adapter.files.Selection",),
-    "sent_libraries": ("swarm.adapter.variables",),
-    "shows_output": ("swarm.MeshExecutor",),
-}
+BREAKS = {}
 """The flags and names that were removed on purpose, each with the commands, modules or classes of it."""
 
 

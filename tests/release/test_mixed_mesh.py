@@ -148,9 +148,9 @@ def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path):
 SWARM = ("-m", "swarm")
 WITH_FILES = (
     ["copies.py"],
-    [*SWARM, "map", "--workspace", "--range", "0-7", "--", "sh", "-c", r"cp $(printf \\170) {}.out"],
-    [*SWARM, "submit", "--workspace", "files.py"],
-    [*SWARM, "submit", "--workspace", "steps.toml"],
+    [*SWARM, "map", "--range", "0-7", "--", "sh", "-c", r"cp $(printf \\170) {}.out"],
+    [*SWARM, "submit", "files.py"],
+    [*SWARM, "submit", "steps.toml"],
 )
 """Futures, a map, a graph and a workflow, as both releases run them. Each makes eight copies of `x`."""
 
@@ -209,7 +209,7 @@ def test_beside_the_last_release_work_is_right_waits_or_is_refused(tmp_path, rel
 
 
 @pytest.mark.parametrize(
-    "releases", [{"a": "0.8.0", "b": ""}, {"b": "", "a": "0.8.0"}], ids=["it leads", "it follows"]
+    "releases", [{"a": "0.9.0", "b": ""}, {"b": "", "a": "0.9.0"}], ids=["it leads", "it follows"]
 )
 def test_beside_an_older_member_work_is_refused_until_it_stops(tmp_path, releases):
     with mesh_of(tmp_path, **releases) as host:
@@ -218,7 +218,7 @@ def test_beside_an_older_member_work_is_refused_until_it_stops(tmp_path, release
             for words in WITH_FILES[:3]:
                 code, _, errors = finished(python(host, node, *words), 60)
                 assert code == 1
-                assert "a: a swarm before 0.9 cannot work in this mesh; stop it" in errors.splitlines()[-1]
+                assert "a: a swarm before 0.10 cannot work in this mesh; stop it" in errors.splitlines()[-1]
         assert new.ask("jobs") == []
         old.ask("stop")
         wait_for(lambda: [row["name"] for row in new.ask("nodes") if row["state"] == "alive"] == ["b"], 60)

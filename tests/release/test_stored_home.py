@@ -3,6 +3,7 @@
 import json
 import pickle
 import re
+import shutil
 import sys
 
 import pytest
@@ -57,6 +58,11 @@ def attempts_of(node, name, *finished):
     """
     tasks = recorder.ask(node.home.root, f"job {job_named(node, name)['job']}")["tasks_detail"]
     return {task["attempts"] for task in tasks if task["name"].startswith(finished)}
+
+
+def has_python_of_recording(node):
+    """Return whether finished functions count: another Python has other code. Up to 0.9.0 it was 3.11."""
+    return list(sys.version_info[:2]) == read(node.host.folder / "facts.json").get("python", [3, 11])
 
 
 def saved_results(node, name):
@@ -135,14 +141,13 @@ def check_half_finished_work_ends_and_saves_its_files(node):
         job, folder = job_named(node, name), node.host.folder / "saved" / name
         assert job["state"] == "done", job["reason"]
         recorder.run(home, "-m", "swarm", "results", job["job"], "--save", str(folder), "--tree")
-        files = [path for path in folder.rglob("*") if path.is_file()]
-        return {path.relative_to(folder).as_posix(): path.read_text() for path in files}
+        return files_in(folder)
 
     for name in ("functions", "mixed"):
         files = saved(name)
         tokens = [files.pop(f"{name}.{number}") for number in range(3)]
         assert files == {f"{name}.all": "".join(tokens)}
-        if name == "functions" and sys.version_info[:2] == (3, 11):  # another Python has other code
+        if name == "functions" and has_python_of_recording(node):
             assert sorted(tokens) == drawn[name], "finished tasks do not run again"
 
     expected = {"fan_out.all": "A\nA\nB\nB\nC\nC\n"}
@@ -158,6 +163,51 @@ def check_half_finished_work_ends_and_saves_its_files(node):
     assert saved("counts") == {"early.count": "1\n", "late.count": "20\n"}
     assert saved("map") == {"early.count": "1\n", "small.count": "20\n", "large.count": "300000\n"}
     assert attempts_of(node, "fan_out", "split", "mark") == attempts_of(node, "declared", "reverse") == {1}
+
+
+def check_half_finished_fan_outs_end(node):
+    home, saved = node.home.root, node.host.folder / "widened"
+    jobs = {name: job_named(node, name)["job"] for name in ("widening", "fanned")}
+    wait_for(lambda: all(job_named(node, name)["state"] != "running" for name in jobs), 120, "the fan-outs")
+
+    assert saved_result(node, "fanned") == b"early1:40000 late1:40000 early2:40000 late2:40000"
+    recorder.run(home, "-m", "swarm", "results", jobs["widening"], "--save", str(saved), "--tree")
+    names = ["early1", "early2", "late1", "late2"]
+    lines = [(saved / "drawn" / name).read_text() for name in names]
+    assert [line.split()[0] for line in lines] == names
+    assert (saved / "widening.all").read_text() == "".join(lines)
+    assert attempts_of(node, "widening", "list", "draw[early") == {1}
+    assert attempts_of(node, "fanned", "names", "fill[early") == {1}
+
+
+def files_in(folder):
+    return {
+        path.relative_to(folder).as_posix(): path.read_text() for path in folder.rglob("*") if path.is_file()
+    }
+
+
+@pytest.mark.parametrize("stored", parameters_of(RELEASES[9:]), indirect=True)
+def test_a_half_saved_map_is_completed_with_each_append_once(stored):
+    _, node = stored
+    recorder.join(node.home.root, "")
+    job = wait_for(lambda: [job for job in node.ask("jobs") if job["name"] == "half_saved"], 60)[0]["job"]
+    with recorder.own_folder() as folder:
+        shutil.copytree(node.host.folder / "half_saved", folder)
+        before = files_in(folder)
+        assert sorted(before["moved.log"].split()) == ["saved1", "saved2", "start"]
+
+        recorder.run(node.home.root, "-m", "swarm", "attach", job, folder=str(folder))
+        completed = files_in(folder)
+        for command in ("results", "attach"):
+            recorder.run(node.home.root, "-m", "swarm", command, job, folder=str(folder))
+            assert files_in(folder) == completed, f"`swarm {command}` has saved something again"
+
+    log = completed.pop("moved.log")
+    assert log.startswith(before["moved.log"])
+    assert sorted(log.split()) == sorted(["start", *recorder.NOTES])
+    expected = {f"upper/{name}": f"{name.upper()}\n" for name in recorder.NOTES}
+    assert completed == {"pyproject.toml": "", "upper/README": "", **expected}
+    assert attempts_of(node, "half_saved", "notes/saved", "notes/unsaved") == {1}
 
 
 @pytest.mark.parametrize("stored", parameters_of(RELEASES[1:]), indirect=True)
@@ -185,6 +235,8 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_submitted_graphs_keep_their_finished_tasks(release, node)
     if release in RELEASES[8:]:
         check_half_finished_work_ends_and_saves_its_files(node)
+    if release in RELEASES[9:]:
+        check_half_finished_fan_outs_end(node)
     check_quorums(node)  # last, since it adds a node
 
 
@@ -296,8 +348,7 @@ def check_added_folders_and_records_of_runs_and_calls(release, node):
     drawn = [(saved / f"{number}.drawn").read_text() for number in range(6)]
     printed = recorder.run(home, "-m", "swarm", "attach", jobs["rounds"])
     assert printed.split() == ["first", *drawn[:3], "last", *drawn[3:]]
-    # Python 3.11 is that of the recording, and another has other code. The records of 0.6.0 are not read.
-    if sys.version_info[:2] == (3, 11) and release.name != "0.6.0":
+    if has_python_of_recording(node) and release.name != "0.6.0":  # its records are not read
         assert drawn[:3] == read(node.host.folder / "facts.json")["drawn"], "finished calls do not run again"
 
 
@@ -352,5 +403,5 @@ def check_submitted_graphs_keep_their_finished_tasks(release, node):
         assert len(printed[name].split()) == len(tokens)
         if release.name == "0.8.0" or name == "failed_graph":  # 0.8 and new submissions have other keys
             assert set(printed[name].split()).isdisjoint(tokens)
-        elif sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
+        elif has_python_of_recording(node):
             assert sorted(printed[name].split()) == tokens, f"finished tasks of {name} do not run again"

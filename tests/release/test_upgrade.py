@@ -192,6 +192,5 @@ def test_a_script_that_restarts_during_an_upgrade_keeps_its_finished_tasks(host,
     assert swarm({}, "attach", job) == f"{sum(range(84))}\n"
     *earlier, last = runs()
     print(f"{sum(map(len, runs()))} tasks ran for 85")
-    # An attempt on a node of 0.8.0 takes only an equal graph. The last attempt is on an upgraded one.
     assert bool(earlier) == (started != "0")
     assert last.isdisjoint(set().union(*earlier))
