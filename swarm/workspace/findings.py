@@ -26,6 +26,9 @@ CHANGING: Final = b"changing"
 """The state of a path that work is about to change. It equals no other."""
 REPOSITORY: Final = ".git"
 FONTS_CURE: Final = "install the same fonts for the user of each node"
+MOVED: Final = "moved"
+"""The purpose of a path to which work has moved a file of the workspace."""
+MOVED_CURE: Final = "move it within your folder, or let this computer run tasks"
 CONFIRMED, DIFFERENT, SAME_SIZE, TOLERATED = range(4)
 """The client's verdicts. After `SAME_SIZE` only a digest can tell. `TOLERATED` is an accepted difference."""
 
@@ -39,7 +42,7 @@ class Finding(NamedTuple):
         base: what `name` is relative to: "root", "home", "temporary", or "program" for the search path.
         state: as :func:`state_at` returns it; after the work, if it `is_change`.
         disk: the `identity_of` the folder that has it, by which the client knows its own; "" if unknown.
-        purpose: see `swarm.workspace.folders.logins`.
+        purpose: `MOVED`, or see `swarm.workspace.folders.logins`.
     """
 
     base: str
@@ -68,6 +71,11 @@ class Finding(NamedTuple):
     def is_fonts(self) -> bool:
         """Whether it stands for all fonts that a user has installed."""
         return self.base == "home" and self.name == FONTS
+
+    @property
+    def is_moved(self) -> bool:
+        """Whether it has a file of the workspace, which a local run would have left on the client."""
+        return self.purpose == MOVED
 
     @property
     def shown(self) -> str:
@@ -106,6 +114,8 @@ class Finding(NamedTuple):
         if self.base == "program":
             return CONFIRMED if absent_here([self.name], project) else DIFFERENT
         path = self.path_here(str(project))
+        if self.is_moved:
+            return CONFIRMED if self.is_on_own_disk(path) else DIFFERENT
         is_wanted = self.is_hidden or os.path.basename(path) == REPOSITORY or is_users(Path(path), project)
         if not is_wanted or self.is_on_own_disk(path):
             return CONFIRMED

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, final
 
-from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, SMALL_BYTES_MAX, Finding, state_at
+from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, MOVED, SMALL_BYTES_MAX, Finding, state_at
 from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.folders.library_caches import (
     FOLLOWED,
@@ -130,6 +130,7 @@ class Surroundings:
         self._found: dict[str, _Use] = {}  # by the path that was meant; any purpose follows behind a NUL
         self._taken: set[tuple[str, bool]] = set()
         self._lacked: set[str] = set()
+        self._moved: list[str] = []
         self._given: object = None
         self.begin([], [], "/tmp")  # noqa: S108 - until a task tells
 
@@ -228,6 +229,14 @@ class Surroundings:
                 path = quick_real_path(given) if self._has_links and given.startswith(self.root) else given
                 are_harmless.append(self._note_path(path, request, is_of_executor, only_libraries))
         return request.is_change and bool(are_harmless) and all(are_harmless)
+
+    def note_moved(self, paths: list[str]) -> None:
+        """Record one of some paths with moved files, if it is temporary or hidden in the home folder.
+
+        The client has such places too. Other paths in the home folder are recorded when they are changed.
+        """
+        meant = (*self._scratches, *_SHARED_MEMORY, f"{self._home}/.")
+        self._moved = [path for path in paths if path.startswith(meant)][:1]
 
     def _note_path(self, path: str, request: Request, is_of_executor: bool, only_libraries: bool) -> bool:
         if path.startswith(self.root) or (path in self._plain and not request.is_change):
@@ -350,6 +359,9 @@ class Surroundings:
             finding._replace(disk=identity_of(os.path.dirname(path))): path
             for finding, path in self._findings()
         }
+        for path in self._moved:
+            found[Finding("root", path, CHANGING, True, identity_of(os.path.dirname(path)), MOVED)] = path
+        self._moved = []
         self._taken.update([(meant, use.is_change) for meant, use in self._found.items()])
         self._found.clear()
         self.has_news = False

@@ -31,7 +31,7 @@ class Downloads:
     def _folder(self) -> Path:
         from swarm.trees.spools import spool_folder  # most results are small
 
-        return spool_folder(self, "swarm-results-")
+        return spool_folder(self, ".swarm-results-")
 
     def fetch(self, job: bytes, task: int, output: int) -> Path:
         """Return a new file with an output of any job."""

@@ -152,6 +152,7 @@ def _unconfirmed(pattern: str, node: str, cure: str, project: Path, since: float
         CONFIRMED,
         DIFFERENT,
         FONTS_CURE,
+        MOVED_CURE,
         Finding,
     )
 
@@ -169,6 +170,9 @@ def _unconfirmed(pattern: str, node: str, cure: str, project: Path, since: float
             cure = FONTS_CURE
         is_old = finding.is_change or finding.is_fonts or _has_existed(path, since) or not path.exists()
         deed = _LEFT if finding.is_change else deed
+        if finding.is_moved:
+            deed = "moved a file of yours to {} on the node"
+            cure = MOVED_CURE
         yield Miss(
             finding.shown,
             node,

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, final
 
 from swarm.core.ids import DIGEST_SIZE
-from swarm.exec.ipc.submitter import submitter
+from swarm.exec.ipc.submitter import is_home, submitter
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE, POOL_VARIABLE
+from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder, remove_path
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.attempt import Attempt
@@ -34,7 +35,7 @@ from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout, is_within
-from swarm.trees.originals import Original
+from swarm.trees.originals import Original, pack_originals
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PROGRAM, KIND_PYTHON
@@ -49,6 +50,7 @@ from swarm.workspace.writes import Notes
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.watcher.server import Watcher
+    from swarm.workspace.moved_files import Move
     from swarm.workspace.steps.own_layers import OwnFiles
 
 T = TypeVar("T")
@@ -123,6 +125,7 @@ class TaskTree(TaskFolder):
         self.named: list[str] = []
         self.unrelocated: list[str] = []
         self.notes = Notes({}, {}, [])
+        self._moves: list[Move] = []
         self._store = store
         self._fetch = fetch
         self._version: tuple[str, bytes] | None = None
@@ -382,6 +385,7 @@ class TaskTree(TaskFolder):
         self.unrelocated = gathered.unrelocated
         self.notes = gathered.notes
         self.held = gathered.held
+        self._moves = gathered.moves
         if gathered.held:  # they are never replaced, so another job would not see its own version
             self.reserve()
         for line in gathered.warnings:
@@ -389,8 +393,13 @@ class TaskTree(TaskFolder):
         return gathered.originals
 
     def doubts(self) -> dict[str, str]:
-        """Return a doubt for `pack_originals` if this node cannot trace and has replaced a path in a file."""
-        node, edited = os.environ.get(NODE_VARIABLE, "a node"), self.notes.edited
+        node = os.environ.get(NODE_VARIABLE, "a node")
+        has_users_disk = is_home() and SANDBOX_VARIABLE not in os.environ
+        for name, place in self._moves:
+            if not has_users_disk or place.startswith(f"{self.home}/"):  # that folder goes with the executor
+                where = f"to {place!r} on {node}" if place else f"out of your folder, as {node} cannot trace"
+                return {"": f"{name!r} may have been moved {where}"}
+        edited = self.notes.edited
         return {"": f"{node} had to replace a path in {edited[0]!r}"} if edited and self.is_locked() else {}
 
     def printed(self, data: bytes) -> bytes:
@@ -473,8 +482,9 @@ class TaskTree(TaskFolder):
     def _gather_for_client(self, without: list[str]) -> None:
         """Gather what the task has written for the client, except at some paths."""
         originals = self.gather(self._returned, progress_reporting.warn)
-        if (self.unrelocated or self.doubts()) and POOL_VARIABLE in os.environ:  # it runs the call at home
-            text = f"{[*self.unrelocated, *self.notes.edited][0]!r} would not return as it was written"
+        if (self.unrelocated or self.doubts() or self._moves) and POOL_VARIABLE in os.environ:
+            names = [*self.unrelocated, *self.notes.edited, *[move.name for move in self._moves]]
+            text = f"{names[0]!r} would not return as it was left"  # so the pool runs the call at home
             remove_folder(self._returned)
             raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text)))
         for name in without:
@@ -499,7 +509,7 @@ class TaskTree(TaskFolder):
                 is_done,
                 call,
             ]
-            self.watcher.transfers.upload(self._returned, originals, about)
+            self.watcher.transfers.upload(self._returned, pack_originals(originals, self.doubts()), about)
         except AttemptFailed as error:
             names = [entry.name for entry in walk(self._returned) if not entry.is_folder] or [*originals]
             text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"

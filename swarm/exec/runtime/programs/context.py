@@ -49,5 +49,5 @@ class TaskContext(NamedTuple):
         )
         created.has_stayed_inside = lambda: self.attempt.trace.is_repeatable
         if not is_compared:
-            created.doubts = lambda: doubts_for_archive(self.attempt.trace) or self.folder.doubts()
+            created.doubts = lambda: doubts_for_archive(self.attempt.trace) | self.folder.doubts()
         return TaskFiles(created, self.scratch.parent, self.writer.store)

@@ -165,7 +165,7 @@ class CommandStep:
                     changes=self._shared(placed),
                     claimed=claimed_in(self.originals),
                     unrelocated=tuple(map(from_result_name, tree.unrelocated)),
-                    doubts=self._record.doubts or tree.doubts(),
+                    doubts=self._record.doubts | tree.doubts(),
                 )
             )
             if order.has_earlier_runs:

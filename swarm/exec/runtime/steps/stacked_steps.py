@@ -158,7 +158,7 @@ class StackedSteps:
                 list, changes_in(left.folder, left.originals, order.is_compared)
             )
             placed = placed_changes(tree, made, order, record, began)
-            record = record._replace(claimed=claimed_in(left.originals))
+            record = record._replace(claimed=claimed_in(left.originals), doubts=tree.doubts())
         changes = {
             change.name: (change.kind, change.digest, is_renamed)
             for change, is_renamed in placed

@@ -83,7 +83,7 @@ class ConfinedCalls:
     def divert_caches(self) -> None:
         """Keep libraries' caches out of the node's home."""
         self._view.spared_home()
-        self.is_pool = True
+        self.is_pool = self._changes.are_calls_reported = True
 
     def path_to_top(self) -> str:
         """Return the path from the project to where the names of a footprint begin."""
@@ -166,6 +166,8 @@ class ConfinedCalls:
             result = self._view.answer(request) if is_traced and request else None
             if request is None or request.action not in VIEW_ACTIONS:
                 confinement.judge(request)
+            if request is not None:
+                self._changes.moved.note(request)
         except (SwarmError, OSError) as error:
             if self.refusal is None:
                 self.refusal = self._as_refusal(error)

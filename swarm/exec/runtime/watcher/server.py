@@ -79,7 +79,7 @@ class Watcher(TraceServer):
         self.transfers: Final = Transfers(access, self._tracer, self._shared, side, self._is_stopped)
         self.files: Final = WorkspaceFiles(root, events, store, self.transfers)
         self.view: Final = TaskView(self.files, store.parent, own)
-        self.changes: Final = TaskChanges(self.files)
+        self.changes: Final = TaskChanges(self.files, own)
         self.confined: Final = ConfinedCalls(
             self._tracer, self.files, self.view, self.changes, self.transfers, self.forget_observations
         )
@@ -145,7 +145,13 @@ class Watcher(TraceServer):
     def end_command(self) -> tuple[Trace, Observations]:
         self._of_command = self._observer
         self._stops_early = False
+        self._note_moves()
         return super().end_command()
+
+    def _note_moves(self) -> None:
+        """Have the client judge the files that the work, which has ended, has moved out of its folder."""
+        if self._outside is not None:
+            self._outside.around.note_moved(self.changes.moved.take_moved())
 
     def explanations(self) -> dict[str, Any]:
         """Return `read_back`, `wildcards` and `asked` for the `TaskRecord` of the command that has ended."""
@@ -231,6 +237,7 @@ class Watcher(TraceServer):
                 one if one.startswith(("/", "~/")) else f"{glob.escape(root)}/{one}" for one in patterns
             ]
         if self._outside is not None and not self.confined.is_pool:
+            self._note_moves()
             self._refuse_functions(self._outside)
         cure = f"to send {PLACEHOLDER}, {header.cure}" if header.is_whole else header.cure
         cure = cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER)
@@ -315,6 +322,8 @@ class Watcher(TraceServer):
             if self._stops_early:
                 error.lack = f"the work runs on this computer, since {error}"
             raise
+        if request is not None and not is_harmless:
+            self.changes.moved.note(request)
         if self._call is not None:
             self._call.note(request, is_harmless)
         return is_harmless

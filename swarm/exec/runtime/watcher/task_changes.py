@@ -7,8 +7,9 @@ import posixpath
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, final
+from typing import TYPE_CHECKING, Final, NamedTuple, final
 
+from swarm.exec.isolation.sandbox import TEMPORARY
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
 from swarm.exec.runtime.workspace import locked_opens
@@ -17,7 +18,9 @@ from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, REPLACED, UPDATED, Original
 from swarm.workspace.manifest import AHEAD, ON_DEMAND
+from swarm.workspace.moved_files import Move, MovedFiles
 from swarm.workspace.paths import Relocation, scratch_of
+from swarm.workspace.tree import Changes
 from swarm.workspace.writes import Notes, Writes, written_so_far
 
 if TYPE_CHECKING:
@@ -25,20 +28,33 @@ if TYPE_CHECKING:
 
 
 class Gathered(NamedTuple):
-    """What `Writes` tells, and of each file that stays open for writing whether it is only appended to."""
+    """What `Writes` tells.
+
+    Attributes:
+        held: of each file that stays open for writing, whether it is only appended to.
+        moves: the files that may have left the folder, by the client's names.
+    """
 
     originals: dict[str, Original]
     warnings: list[str]
     unrelocated: list[str]
     notes: Notes
     held: dict[str, bool]
+    moves: list[Move]
 
 
 @final
 class TaskChanges:
-    """Those of the task in progress."""
+    """Those of the task in progress.
 
-    def __init__(self, files: WorkspaceFiles) -> None:
+    Attributes:
+        moved: is to be told its system calls.
+        are_calls_reported: whether it is told them even where the node cannot trace, as by a pool.
+    """
+
+    def __init__(self, files: WorkspaceFiles, own: tuple[str, ...]) -> None:
+        self.moved: Final = MovedFiles(files.tree, own, str(scratch_of(files.tree.root) / TEMPORARY))
+        self.are_calls_reported = False
         self._files = files
         self._tree = files.tree
         self._began = time.time()
@@ -56,6 +72,7 @@ class TaskChanges:
             self._tree.restore(changes)
         self._take_untraced_appends()
         self._files.gate.forget_task()
+        self.moved.forget_task()
         return files
 
     def fill_inputs(self, inputs: Mapping[str, tuple[bytes, int]]) -> list[str]:
@@ -89,6 +106,7 @@ class TaskChanges:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`."""
         tree, is_in_place = self._tree, self._files.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
+        moves = self._moves_among(changes)
         if open_files is not None and (changes or was_held):  # a call's helper may serve the next call
             open_files = self.with_those_of_children(open_files)
         held = held_among(tree.root, [*changes, *was_held], open_files or {})
@@ -115,8 +133,17 @@ class TaskChanges:
             if not goes_on:
                 tree.restore(changes)
             gate.forget_task()
+            self.moved.forget_task()
         still_open = {self._files.header.layout.own_name(name): held[name] for name in kept}
-        return Gathered(writes.originals, writes.warnings, writes.unrelocated, writes.notes, still_open)
+        return Gathered(
+            writes.originals, writes.warnings, writes.unrelocated, writes.notes, still_open, moves
+        )
+
+    def _moves_among(self, changes: Changes) -> list[Move]:
+        moves = self.moved.possible_moves()
+        if self._tree.is_locked and not self.are_calls_reported:
+            moves += self.moved.untraced_moves(changes)
+        return [move._replace(name=self._files.header.layout.own_name(move.name)) for move in moves]
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what `written_so_far` does."""

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple, final
 
 from swarm.exec.ipc.downloads import keep_to_rates, why_none
 from swarm.serialization.folders.directories import pack_directory
-from swarm.trees.originals import Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.executor_frames import RANGE
 from swarm.workspace.errors import (
@@ -107,11 +106,11 @@ class Transfers:
             raise OSError(f"the files of earlier steps do not arrive: {answer}")
         return answer
 
-    def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
-        """Send the client what a function wrote, given which attempt that was."""
+    def upload(self, folder: Path, comment: str, about: list[object]) -> None:
+        """Send the client what a function wrote, given `pack_originals` of it, and which attempt that was."""
         packed = folder.with_suffix(".tar")
         try:
-            pack_directory(folder, packed, pack_originals(originals), self._started)
+            pack_directory(folder, packed, comment, self._started)
             with packed.open("rb") as file:
                 for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
                     piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])

@@ -16,7 +16,16 @@ from typing import Final, final
 
 from swarm.exec.ipc.missed_files import DOUBT, UNASKED, pattern_for
 from swarm.workspace.errors import FileUnavailable
-from swarm.workspace.findings import ABSENT, CONFIRMED, DIFFERENT, FONTS_CURE, SAME_SIZE, TOLERATED, Finding
+from swarm.workspace.findings import (
+    ABSENT,
+    CONFIRMED,
+    DIFFERENT,
+    FONTS_CURE,
+    MOVED_CURE,
+    SAME_SIZE,
+    TOLERATED,
+    Finding,
+)
 from swarm.workspace.folders.identity import is_on_network
 from swarm.workspace.folders.view import python_folders
 from swarm.workspace.surroundings import Surroundings, with_digest
@@ -88,6 +97,8 @@ class OutsideFiles:
 
     def error_for(self, finding: Finding) -> FileUnavailable:
         """Return why a task fails that needs the client's disk for a finding."""
+        if finding.is_moved:
+            return FileUnavailable(f"it moves a file of yours to {finding.shown!r} on a node; {MOVED_CURE}")
         deed = "changes" if finding.is_change else "needs your version of"
         cure = FONTS_CURE if finding.is_fonts else self._cure.format(finding.shown)
         if "{!r}" in self._cure and not finding.is_fonts:  # Python's `workspace=` sends a copy

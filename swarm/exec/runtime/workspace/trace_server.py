@@ -116,10 +116,13 @@ class TraceServer:
         ):  # what they do from now on would be in no record
             kill_descendants(os.getppid(), self._spared)
         self._spared = [os.getpid()]
-        if left := sorted(filter(os.path.lexists, self._temporary)):
+        differing = [] if self._outside is None else list(self._outside.confirm())
+        left = sorted(filter(os.path.lexists, self._temporary))
+        # What was meant for the client is of no use here, so it does not forbid a second run.
+        if left and not any([finding.is_moved for finding in differing]):
             self._effect = self._effect or f"it leaves {left[0]!r}"
         if self._outside is not None:
-            paths = {*self._outside.stopped_at, *[finding.shown for finding in self._outside.confirm()]}
+            paths = {*self._outside.stopped_at, *[finding.shown for finding in differing]}
             trace = trace._replace(outside=tuple(sorted(paths)[:_OUTSIDE_MAX]))
         seen = self._observer.observations(self._entries())
         return self._observer.with_paths(trace._replace(effect=self._effect)), seen
