@@ -41,7 +41,7 @@ def serve_changes(stream: Stream, folders: list[str]) -> list[str]:
     """In an agent: make folders, say so, and at the first control send what has changed; return warnings."""
     tree = entered.tree
     assert tree is not None, "an allocation has a workspace"
-    tree.link.is_managed = True
+    tree.link.handles_privileges = True
     outside = _prepare(folders)
     tree.adopt()
     stream.send(VALUE)

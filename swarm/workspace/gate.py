@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.manifest import WITHHELD, Header
 from swarm.workspace.observer import only_overwrites
 from swarm.workspace.opens import (
@@ -45,9 +46,10 @@ class Gate:
         updates: those that were read first.
     """
 
-    def __init__(self, tree: Tree, header: Header) -> None:
+    def __init__(self, tree: Tree, header: Header, file_return: FileReturn) -> None:
         self.appends: dict[str, bool] = {}
         self._tree, self._header = tree, header
+        self._file_return = file_return
         self.claims: dict[str, bool] = {}
         self.updates: set[str] = set()
         self._read_inodes: set[int] = set()
@@ -159,7 +161,7 @@ class Gate:
                 f"the task reads {name!r}, which an earlier task still has open to append; close it there"
             )
         is_change = flags & (os.O_ACCMODE | os.O_EXCL) or action == REMOVE
-        if is_change and self._header.is_in_place and (name := self._name_of(path)):
+        if is_change and self._file_return.is_merged and (name := self._name_of(path)):
             self._note_change(name, request)
         try:
             status = os.lstat(path) if action == REMOVE else os.stat(path)
@@ -168,7 +170,7 @@ class Gate:
                 self.answer(None)
             self._check_absent(request)
             return
-        if is_read and self._header.is_live:
+        if is_read and self._file_return.has_program:
             self._read_inodes.add(status.st_ino)
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
@@ -215,7 +217,7 @@ class Gate:
             del tree.placeholders[status.st_ino]
         elif flags & (os.O_ACCMODE | os.O_APPEND) != os.O_WRONLY | os.O_APPEND:
             tree.fill(path, status)
-        elif not self._header.is_in_place:
+        elif not self._file_return.is_merged:
             with contextlib.suppress(FileUnavailable):  # then only the new bytes return
                 tree.fill(path, status)
 

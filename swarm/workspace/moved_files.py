@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
+import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, final
@@ -38,9 +40,14 @@ class MovedFiles:
     Args:
         own: the folders that swarm keeps for the executor, each with a final slash.
         temporary: the one that it has for the temporary files of tasks.
+
+    Attributes:
+        is_on_users_disk: whether tasks share the user's disk. Then only what is in the executor's folder,
+            which is deleted with it, would be lost.
     """
 
     def __init__(self, tree: Tree, own: tuple[str, ...], temporary: str) -> None:
+        self.is_on_users_disk = False
         self._tree = tree
         self._root = f"{tree.root}/"
         self._scratch = f"{scratch_of(tree.root)}/"
@@ -48,6 +55,7 @@ class MovedFiles:
         self._temporary = temporary
         self._removed: set[str] = set()
         self._written: dict[str, str] = {}  # outside paths, each with the name that was renamed to it
+        self._new: set[str] = set()  # those of them that were not there before
         self._written_max = _PATHS_MAX
         self._taken: set[str] = set()
 
@@ -55,6 +63,7 @@ class MovedFiles:
         """Begin a new record."""
         self._removed.clear()
         self._written.clear()
+        self._new.clear()
         self._taken.clear()
 
     def note(self, request: Request) -> None:
@@ -74,10 +83,18 @@ class MovedFiles:
                 self._note_written(path, source)
 
     def take_moved(self) -> list[str]:
-        """Return the outside paths that have a moved file, each once for a task."""
+        """Return the outside paths that have a moved file, each once; none on the user's disk."""
+        if self.is_on_users_disk:
+            return []
         places = [move.place for move in self._moves() if move.place not in self._taken]
         self._taken.update(places)
         return places
+
+    def undo(self) -> None:
+        """Remove the new ones of those, if the task is refused: its next run would meet them."""
+        for path in map(Path, self._taken & self._new):
+            with contextlib.suppress(OSError):
+                shutil.rmtree(path) if path.is_dir() else path.unlink()
 
     def possible_moves(self) -> list[Move]:
         """Return what a traced task has or may have moved."""
@@ -105,7 +122,8 @@ class MovedFiles:
             for entry in _files_at([self._temporary] if given else [])
             if (version := (entry.status.st_size, entry.status.st_mtime_ns)) in given
         ]
-        return found + [Move(name, "") for name in given.values() if changes[name] is None]
+        unknown = [] if self.is_on_users_disk else [name for name in given.values() if changes[name] is None]
+        return found + [Move(name, "") for name in unknown]
 
     def _name_of(self, path: str) -> str:
         return path.removeprefix(self._root) if path.startswith(self._root) else ""
@@ -116,9 +134,14 @@ class MovedFiles:
         is_of_executor = path.startswith(self._scratch) and not path.startswith(f"{self._scratch}.")
         if is_device or is_of_executor or path.startswith(self._own) or "/__pycache__" in path:
             return
+        if self.is_on_users_disk and not path.startswith(self._scratch):
+            return
+        if not os.path.lexists(path):
+            self._new.add(path)
         self._written[path] = source or self._written.get(path, "")
         if len(self._written) > self._written_max:
             self._written = {path: name for path, name in self._written.items() if os.path.lexists(path)}
+            self._new &= self._written.keys()
             self._written_max = max(2 * len(self._written), _PATHS_MAX)
 
     def _moves(self) -> list[Move]:
@@ -127,7 +150,7 @@ class MovedFiles:
         found = [
             Move(name, path)
             for path, name in self._written.items()
-            if name in self._removed and self._is_given(name) and any(_files_at([path]))
+            if name in self._removed and self._has_left(name) and any(_files_at([path]))
         ]
         gone_by_size: dict[int, list[str]] = {}
         for name in [] if found else self._gone():
@@ -144,6 +167,17 @@ class MovedFiles:
         original = self._tree.original(name)
         return original is not None and bool(original.digest) and original.begins(path)
 
+    def _has_left(self, name: str) -> bool:
+        """Return whether what the task was given at a name is no longer there. A rename may have failed."""
+        if (original := self._tree.original(name)) is None:
+            return False
+        with contextlib.suppress(OSError):
+            status = os.lstat(self._root + name)
+            if stat.S_ISDIR(status.st_mode):  # it may have been made anew
+                return any([not os.path.lexists(self._root + file) for file in self._given_below([name])])
+            return (status.st_size, status.st_mtime_ns) != (original.size, original.mtime_ns)
+        return True
+
     def _is_given(self, name: str) -> bool:
         return self._tree.original(name) is not None
 
@@ -155,9 +189,12 @@ class MovedFiles:
         """Return the files that the task was given, and whose names it has removed."""
         names = [name for name in self._removed if self._is_given(name)]
         names = [name for name in names if not os.path.lexists(self._root + name)]
-        if folders := tuple([f"{name}/" for name in names if not self._is_given_file(name)]):
-            names += [name for name in self._tree.entries if name.startswith(folders)]
+        names += self._given_below([name for name in names if not self._is_given_file(name)])
         return sorted(set(filter(self._is_given_file, names)))
+
+    def _given_below(self, folders: list[str]) -> list[str]:
+        starts = tuple([f"{folder}/" for folder in folders])
+        return [name for name in self._tree.entries if name.startswith(starts)] if starts else []
 
 
 def _without_last_link(path: str) -> str:

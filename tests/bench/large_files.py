@@ -72,7 +72,7 @@ with swarm.connect() as mesh:
 import multiprocessing, work
 if __name__ == "__main__":
     with multiprocessing.Pool(1) as pool:
-        pool.apply(work.work)
+        pool.starmap(work.work, [()])
 """,
     "flow.toml": '[[tasks]]\nid = "work"\ncommand = "python3 work.py"\n',
 }
@@ -84,7 +84,7 @@ KINDS = {
     "map": ["swarm map --range 1 -- python3 work.py"],
     "future": ["python future.py"],
     "submitted-future": ["swarm submit future.py"],
-    "pool": ["swarm python --remote pool.py"],
+    "pool": ["swarm python --remote --unchecked pool.py"],
 }
 DETACHED = {"script": "work.py", "workflow": "flow.toml"}
 for _kind, _file in DETACHED.items():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 
@@ -43,7 +44,7 @@ with swarm.connect() as mesh:
 import multiprocessing, work
 if __name__ == "__main__":
     with multiprocessing.Pool(1) as pool:
-        pool.apply(work.work)
+        pool.starmap(work.work, [()])
 """,
     "flow.toml": '[[tasks]]\nid = "work"\ncommand = "python3 work.py"\n',
 }
@@ -86,9 +87,13 @@ class House(Boards):
 
     def copies(self):
         """Return the files of the project that have the text, with JOB for an id."""
-        files = [path for path in self.work.rglob("*") if path.is_file() and path.read_bytes() == TEXT.encode()]
+        files = [
+            path for path in self.work.rglob("*") if path.is_file() and path.read_bytes() == TEXT.encode()
+        ]
         names = [path.relative_to(self.work).as_posix() for path in files]
-        return [f"swarm-JOB/{name.partition('/')[2]}" if name.startswith("swarm-") else name for name in names]
+        return [
+            f"swarm-JOB/{name.partition('/')[2]}" if name.startswith("swarm-") else name for name in names
+        ]
 
 
 def shared_memory_of(node):
@@ -114,13 +119,15 @@ KEPT = ["swarm-JOB/originals/data/a.txt"]
 
 @pytest.mark.parametrize("kind", ["script", "map", "workflow", "graph", "future"])
 def test_work_that_has_moved_a_file_on_a_board_runs_again_at_home(house, kind):
-    busy = house.command("submit", "--detach", "--no-workspace", "--on=laptop", "--command", "--", "sleep", "300")
+    busy = house.command(
+        "submit", "--detach", "--no-workspace", "--tag=node=laptop", "--command", "--", "sleep", "300"
+    )
     try:
-        wait_for(lambda: "running" in house.command("jobs", busy.strip()), 30.0, "a busy laptop")
-        process = house.begin(KINDS[kind], MOVES["between disks"])
-        wait_for((shared_memory_of(house[0].node) / "a.txt").exists, 60.0, "the run on the board")
+        wait_for(lambda: "running" in house.command("jobs"), 30.0, "a busy laptop")
+        process = house.begin(KINDS[kind], f"{MOVES['between disks']}; open('/dev/shm/{kind}', 'w').close()")
+        wait_for((shared_memory_of(house[0].node) / kind).exists, 20.0, "the run on the board")
     finally:
-        house.command("cancel", busy.strip())
+        house.command("cancel", busy)
     code, output, errors = finished(process, 120)
     assert (code, output) == (0, "moving\n" * (kind == "script")), errors
     assert (shared_memory_of(house.laptop) / "a.txt").read_text() == TEXT
@@ -131,7 +138,7 @@ def test_work_that_has_moved_a_file_on_a_board_runs_again_at_home(house, kind):
 def test_without_a_home_the_work_fails_and_the_file_is_kept(board, kind):
     code, _, errors = finished(board.begin(KINDS[kind], MOVES["between disks"]), 120)
     assert code == 1, errors
-    assert "a file of yours to '/dev/shm/a.txt'" in errors
+    assert re.search(r"(moves|moved|writes) .*/dev/shm/a.txt", errors), errors
     assert board.copies() in (KEPT, ["data/a.txt"])
 
 
@@ -143,10 +150,10 @@ def test_every_way_of_moving_is_noticed(board, move):
 
 def test_a_pool_keeps_such_a_call_at_home(board):
     statement = f"{MOVES['rename']}; print('SWARM_NODE' in os.environ)"
-    process = board.begin("swarm python --remote pool.py", statement)
+    process = board.begin("swarm python --remote --unchecked pool.py", statement)
     code, output, errors = finished(process, 120)
-    assert "True" not in output, errors
-    assert board.copies() == ([] if code == 0 else ["data/a.txt"]), errors
+    assert (code, output) == (0, "False\n"), errors
+    assert "'data/a.txt' would not return" in errors
 
 
 @pytest.mark.parametrize("kind", ["script", "graph"])
@@ -165,7 +172,7 @@ def test_a_node_that_cannot_trace_leaves_the_original(board):
 
 
 def test_the_temporary_folder_of_a_task_is_no_place_for_a_file_at_home_either(house):
-    code, _, errors = finished(house.begin("swarm submit --on=laptop script.py", MOVES["rename"]), 120)
+    code, _, errors = finished(house.begin("swarm submit --tag=node=laptop script.py", MOVES["rename"]), 120)
     assert (code, house.copies()) == (0, KEPT), errors
 
 

@@ -55,6 +55,7 @@ from swarm.exec.runtime.preload import (
     want_workspaces,
 )
 from swarm.exec.runtime.programs.scripts import tell_scripts
+from swarm.exec.runtime.return_choice import file_return_for
 from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import PLUGINS_VARIABLE
 from swarm.serialization import serialize
@@ -195,13 +196,18 @@ class ExecutorEnvironment:
             from swarm.exec.runtime.folders.task_tree import TaskTree  # most executors have none
 
             want_workspaces()
-            passes_files = any(
-                map(description.variables.get, (PASSES_FILES_VARIABLE, listing_order.STEP_VARIABLE))
-            )
             self.tree = self.tree or TaskTree(
-                attempt, description.workspace, files[0], self._home, self._store, self._fetch, passes_files
+                attempt,
+                description.workspace,
+                files[0],
+                self._home,
+                self._store,
+                self._fetch,
+                description.variables,
             )
             self.tree.update(files[0], files[-1], is_nested)
+        else:
+            self.folder.file_return = file_return_for(description.variables, None)
 
     def _use_tree(self, tree: TaskTree) -> None:
         """Let tasks import from the tree."""

@@ -19,7 +19,6 @@ from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
 from swarm.exec.ipc.submitter import own_umask, task_umask
-from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
@@ -61,6 +60,7 @@ from swarm.wire.messages import (
     INLINE_SIZE_MAX,
 )
 from swarm.wire.slices import slices_asked
+from swarm.workspace.file_return import FileReturn
 
 _KEYS_SHOWN_MAX: Final = 8
 _SURPLUS_MAX: Final = 10_000
@@ -83,6 +83,7 @@ class PythonRunner:
     Attributes:
         tell_item: is given the items of generators.
         has_workspace: whether calls see the client's folder, so that a missing file is missing there too.
+        file_return: of their folder.
     """
 
     def __init__(
@@ -91,6 +92,7 @@ class PythonRunner:
         self._on_loaded = on_loaded
         self.tell_item: TellItem = teller.tell_item
         self.has_workspace = False
+        self.file_return = FileReturn()
         self._teller = teller
         self._functions = functions
         self._store = store
@@ -277,7 +279,7 @@ class PythonRunner:
 
     def _report_lost_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)
-        if os.environ.get(IN_PLACE_VARIABLE):
+        if self.file_return.is_loss_an_error:
             message = f"{name!r} wrote {path!r}, which would be lost; return swarm.stage({path!r})"
             raise wrong_result(sendable(message))
         if name not in self._functions.job.warned:

@@ -394,6 +394,7 @@ class Runner:
             self._folder = self._environment.folder
             self._folder.calls.is_entered = False
             self._python.has_workspace = self._folder.is_workspace
+            self._python.file_return = self._folder.file_return
             self._environment.packages.begin(attempt.stem)
             self._begin(attempt)
             if self._environment.tree is not None:
@@ -416,13 +417,15 @@ class Runner:
 
     def _observer_for(self, tree: TaskTree) -> CallRecords | StackedSteps | None:
         """Return what runs the tasks of a graph, and notes what they use."""
-        if not (tree.passes_files or RECORDS_VARIABLE in os.environ):
+        if not (tree.file_return.is_layer or RECORDS_VARIABLE in os.environ):
             return None
         from swarm.exec.runtime.reuse.call_records import CallRecords  # only graphs need these
         from swarm.exec.runtime.steps.stacked_steps import StackedSteps
 
         records = CallRecords(tree, self._functions, self._store.parent)
-        return StackedSteps(tree, records, self._store, self._tell_evidence) if tree.passes_files else records
+        if tree.file_return.is_layer:
+            return StackedSteps(tree, records, self._store, self._tell_evidence)
+        return records
 
     def _outputs(self, attempt: Attempt, inputs: list[TaskInput]) -> list[object]:
         inputs = inputs and unpack_members(inputs)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import final
 
 from swarm.trees.layout import is_within
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS, python_folders
 from swarm.workspace.manifest import Header
@@ -37,6 +38,7 @@ class SingleFolder:
         self,
         tree: Tree,
         header: Header,
+        file_return: FileReturn,
         own: Iterable[str],
         divert: Callable[[Request], int | None],
         is_outdated: Callable[[str, str], bool] | None = None,
@@ -52,7 +54,7 @@ class SingleFolder:
             )
         )
         # The results of other work are compared with what it has read in the tree.
-        self._uses_originals = is_same(self.tops[0], header.inode) and (is_outdated or not header.is_in_place)
+        self._uses_originals = is_same(self.tops[0], header.inode) and not file_return.is_saved_in_place
         self._is_outdated = is_outdated
         self._spelled_out = header.spelled_out
         scratch = str(scratch_of(tree.root))

@@ -20,6 +20,7 @@ from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.import_probes import sitecustomize
 from swarm.exec.runtime.workspace import unsent_variables, windows_defaults
 from swarm.trees.layout import FOLDERS_VARIABLE
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import Header
@@ -45,12 +46,14 @@ class ClientPaths:
         self.seen_folder = root
         self._root = root
         self._header = Header()
+        self._file_return = FileReturn()
         self._is_nested = False
         self._own_home: str | None = None  # while tasks have the client's
 
-    def follow(self, header: Header, is_nested: bool) -> None:
+    def follow(self, header: Header, file_return: FileReturn, is_nested: bool) -> None:
         """Change to another version of the workspace; `is_nested` if a task has submitted it."""
         self._header = header
+        self._file_return = file_return
         self._is_nested = is_nested
         self.relocate()
 
@@ -100,7 +103,7 @@ class ClientPaths:
             paths.outward = Relocation([str(folder)], str(self.seen_folder)) if self._is_nested else None
         else:
             # A script that sees the very folder needs no other paths. A map's files must reach its results.
-            may_share = not (header.is_in_place or submitter().is_reviewed)
+            may_share = not (self._file_return.is_merged or submitter().is_reviewed)
             if roots and may_share and is_same(roots[0], header.inode):
                 roots = []
             forms = [str(folder), json.dumps(str(folder))[1:-1]]

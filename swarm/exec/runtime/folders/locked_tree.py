@@ -15,6 +15,7 @@ from swarm.exec.runtime.workspace import locked_opens
 from swarm.trees.walk import listed
 from swarm.wire.facts import CANNOT_FETCH
 from swarm.workspace import opens
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import scratch_of
 
@@ -41,7 +42,7 @@ class LockedTree:
         self._denied = ""
         self._checks_case = False
 
-    def lock(self, header: Header) -> None:
+    def lock(self, header: Header, file_return: FileReturn) -> None:
         """Lock the present version of the tree, and install the hooks."""
         self._locked = self._watcher.files.lock()
         if self._locked:
@@ -55,14 +56,14 @@ class LockedTree:
         self._checks_case = header.folds_case and not above.with_name(above.name.upper()).exists()
         if not self._hooks.exists():
             self._hooks.mkdir(parents=True)
-            if header.is_in_place:
+            if file_return.is_merged:
                 (self._hooks / locked_opens.TREE).symlink_to(self._root)
-            if self._checks_case or header.is_in_place:
+            if self._checks_case or file_return.is_merged:
                 (self._hooks / locked_opens.MISSES).touch()
             (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
             places = [str(self._hooks), os.environ.get("PYTHONPATH")]
             os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
-            if self._locked or self._checks_case or header.is_in_place:
+            if self._locked or self._checks_case or file_return.is_merged:
                 locked_opens.install(str(self._hooks))
             (self._hooks / locked_opens.MISSES).touch()  # for the Pythons that tasks start
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from swarm.exec.runtime.data.files import AsSent, inside
+from swarm.workspace.file_return import FileReturn
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.watcher.server import Watcher
@@ -75,6 +76,7 @@ class TaskFolder(ABC):
         home: the executor's scratch folder, which holds this one.
         folder: where programs run if it `has_files`. Else each runs in its own scratch folder.
         is_workspace: whether it stands for the client's folder, with its modes, times and paths.
+        file_return: how what its tasks write reaches the client.
         warned_job: the last one that was told of files that its programs lose.
     """
 
@@ -83,6 +85,7 @@ class TaskFolder(ABC):
     calls: CallFolder
     has_files = False
     is_workspace = False
+    file_return = FileReturn()
     warned_job = ""
 
     @abstractmethod

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, final
 
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.submitter import is_home, submitter
-from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE, POOL_VARIABLE
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder, remove_path
 from swarm.exec.runtime import progress_reporting
@@ -82,7 +82,7 @@ class TaskTree(TaskFolder):
         home: the executor's scratch folder.
         store: of the node.
         fetch: has the node copy objects from its peers, given digests and sizes.
-        passes_files: whether its tasks are `StackedSteps`.
+        variables: of its tasks' environment.
 
     Attributes:
         root: where the tree is.
@@ -111,7 +111,7 @@ class TaskTree(TaskFolder):
         home: Path,
         store: Path,
         fetch: Callable[[list[object]], str],
-        passes_files: bool = False,
+        variables: Mapping[str, str],
     ) -> None:
         with ahead.open() as file:
             name = folder_name_untrusted(manifest_in(file))
@@ -136,7 +136,6 @@ class TaskTree(TaskFolder):
         self._is_restored = False  # by `gather`, with nothing put into it since
         self._returned = home / "returned"  # what a call has written, until the client has it
         self.left: Left | None = None
-        self.passes_files: Final = passes_files
         self.layers: list[TaskInput] = []
         self.height = 0
         self.held: dict[str, bool] = {}
@@ -147,7 +146,7 @@ class TaskTree(TaskFolder):
         self._paths = ClientPaths(self.root)
         self._threads: TracingThreads | None = None
         self._locked: LockedTree | None = None
-        self.link: Final = WatcherLink(attempt, self.root, store)
+        self.link: Final = WatcherLink(attempt, self.root, store, variables)
         self.watcher: Final = self.link.watcher
 
     @property
@@ -168,8 +167,7 @@ class TaskTree(TaskFolder):
         assert self._given is not None, "`update` comes first"
         ahead, manifest, is_nested = self._given
         answer = b""
-        has_inputs = has_inputs and AS_SUBMITTED_VARIABLE not in os.environ
-        if has_inputs and self.header.is_live and current.ticket and not is_nested:
+        if has_inputs and self.file_return.follows_earlier_calls and current.ticket and not is_nested:
             if self.link.attempt.kind == KIND_PYTHON and self.is_tracing() and not self.is_newer:
                 self._mark_call(ahead)
                 return
@@ -199,23 +197,22 @@ class TaskTree(TaskFolder):
             if given.data is None and given.path is not None and not given.path.exists():
                 raise AttemptFailed(missing_object(given.path))
         self._version = self._mark = None
-        self.header, lacking = self.watcher.load(job, current.ticket, ahead, manifest, self.passes_files)
+        self.header, self.file_return, lacking = self.watcher.load(job, current.ticket, ahead, manifest)
         self.folder = self.root / self.header.layout.project
         for pack in lacking:
             self._fetch([pack])  # what no peer has comes from the client
         if self._is_deferring is None:  # programs get their inputs, and pools their files, without a trace
-            attempt = self.link.attempt
-            is_call = attempt.kind == KIND_PYTHON and POOL_VARIABLE.encode() not in attempt.environment
-            is_plain = self.header.is_watched and not (self.header.is_whole or self.header.layout.top)
+            is_call = self.link.attempt.kind == KIND_PYTHON and not self.file_return.may_be_repeated
+            is_plain = self.header.is_watched and not (self.file_return.is_kept or self.header.layout.top)
             self._is_deferring = is_call and is_plain
             self.watcher.files.tree.defer(self._is_deferring)
         self.link.events.is_complete = self.watcher.files.build(ahead)
         importlib.invalidate_caches()
-        self._paths.follow(self.header, is_nested)
+        self._paths.follow(self.header, self.file_return, is_nested)
         if self._locked:
-            self._locked.lock(self.header)
+            self._locked.lock(self.header, self.file_return)
         self._version = version
-        self._needs_showing = self.passes_files  # the overlay also notes why a step lists a folder
+        self._needs_showing = self.file_return.is_layer  # the overlay also notes why a step lists a folder
 
     def show(self, layers: list[TaskInput]) -> None:
         """Put the layers of an attempt on the workspace, the lowest first."""
@@ -230,7 +227,7 @@ class TaskTree(TaskFolder):
 
     def is_inheritable(self) -> bool:
         """Return whether the tasks that its task submits run in it too."""
-        return self.passes_files or not (self.header.is_whole or self.is_newer or self._is_marked)
+        return self.file_return.is_layer or not (self.file_return.is_kept or self.is_newer or self._is_marked)
 
     def own_files(self) -> OwnFiles | str:
         """Return what the running task has inherited and written, or why that cannot be had; any thread."""
@@ -248,7 +245,9 @@ class TaskTree(TaskFolder):
 
     def watch(self) -> None:
         """Have the opens of all tasks from now on seen, if that is needed and possible."""
-        if self.header.is_whole and not self.header.is_watched and self.link.attempt.kind == KIND_PYTHON:
+        if is_home() and SANDBOX_VARIABLE not in os.environ:
+            self.watcher.changes.trust_disk()
+        if self.file_return.is_kept and not self.header.is_watched and self.link.attempt.kind == KIND_PYTHON:
             return  # the functions of a `working_dir` that has arrived whole run at full speed
         current.untraced = self.untraced
         if self.link.needs_privileges():
@@ -323,7 +322,7 @@ class TaskTree(TaskFolder):
         if self._threads:
             self._threads.is_tracing = False
         self._locked = LockedTree(reason, self.root, self.watcher, is_of_task)
-        self._locked.lock(self.header)
+        self._locked.lock(self.header, self.file_return)
 
     def reserve(self) -> None:
         """Leave the tasks of other jobs to a new executor."""
@@ -338,7 +337,7 @@ class TaskTree(TaskFolder):
         self._may_hold_files |= kind != KIND_PROGRAM  # nothing of a command outlives it
         try:
             outputs = run()
-            if kind == KIND_PYTHON and self.header.is_in_place and not self.link.is_managed:
+            if kind == KIND_PYTHON and self.file_return.returns_calls:
                 self._refuse_files_beside()
             is_done = True
         except AttemptFailed as error:
@@ -352,7 +351,7 @@ class TaskTree(TaskFolder):
                 if self._mark is not None and self._mark.clear():
                     self._version = None
                     self.is_newer = True
-            if (left := self.left) is not None and not self.passes_files:
+            if (left := self.left) is not None and not self.file_return.is_layer:
                 self.left = None
                 self._upload(left.originals, is_done)
         return outputs
@@ -378,9 +377,9 @@ class TaskTree(TaskFolder):
         self, target: Path, warn: Callable[[str], object], goes_on: bool = False
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
-        open_files = open_to_write() if self.header.is_in_place and self._may_hold_files else None
+        open_files = open_to_write() if self.file_return.is_merged and self._may_hold_files else None
         outward = relocated.paths.outward
-        gathered = self.watcher.changes.gather(target, goes_on, open_files, outward, self.passes_files)
+        gathered = self.watcher.changes.gather(target, goes_on, open_files, outward)
         self._is_restored = not goes_on
         self.unrelocated = gathered.unrelocated
         self.notes = gathered.notes
@@ -394,11 +393,10 @@ class TaskTree(TaskFolder):
 
     def doubts(self) -> dict[str, str]:
         node = os.environ.get(NODE_VARIABLE, "a node")
-        has_users_disk = is_home() and SANDBOX_VARIABLE not in os.environ
-        for name, place in self._moves:
-            if not has_users_disk or place.startswith(f"{self.home}/"):  # that folder goes with the executor
-                where = f"to {place!r} on {node}" if place else f"out of your folder, as {node} cannot trace"
-                return {"": f"{name!r} may have been moved {where}"}
+        if self._moves:
+            name, place = self._moves[0]
+            where = f"to {place!r} on {node}" if place else f"out of your folder, as {node} cannot trace"
+            return {"": f"{name!r} may have been moved {where}"}
         edited = self.notes.edited
         return {"": f"{node} had to replace a path in {edited[0]!r}"} if edited and self.is_locked() else {}
 
@@ -457,8 +455,8 @@ class TaskTree(TaskFolder):
             self.reserve()  # a library may keep the file that was refused
             self.undo_changes()
             raise
-        if self.link.is_managed or not self.header.is_in_place:
-            return min(self.watcher.changes.reset(self.header.is_whole, may_return=False), default="")
+        if not self.file_return.returns_calls:
+            return min(self.watcher.changes.reset(self.file_return.is_kept, may_return=False), default="")
         staged = self.link.attempt.staged  # these are results, and are not saved under their names as well
         self._gather_for_client([os.path.relpath(path, self.seen_folder) for path in staged])
         return ""
@@ -466,7 +464,7 @@ class TaskTree(TaskFolder):
     def return_so_far(self) -> None:
         """End a call of an actor, which keeps what it wrote."""
         with self.link.lock:
-            if self.header.is_in_place and self._has_news():
+            if self.file_return.returns_calls and self._has_news():
                 self.check()
                 originals = self.gather(self._returned, progress_reporting.warn, goes_on=True)
                 if originals or self._returned.exists():
@@ -475,14 +473,14 @@ class TaskTree(TaskFolder):
 
     def _has_news(self) -> bool:
         # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
-        if not (self.link.events.is_complete or self.header.is_whole) or self.link.has_news():
+        if not (self.link.events.is_complete or self.file_return.is_kept) or self.link.has_news():
             return True
         return self._locked is not None and (bool(self.named) or self._locked.has_news())
 
     def _gather_for_client(self, without: list[str]) -> None:
         """Gather what the task has written for the client, except at some paths."""
         originals = self.gather(self._returned, progress_reporting.warn)
-        if (self.unrelocated or self.doubts() or self._moves) and POOL_VARIABLE in os.environ:
+        if self.file_return.may_be_repeated and (self.unrelocated or self.doubts()):
             names = [*self.unrelocated, *self.notes.edited, *[move.name for move in self._moves]]
             text = f"{names[0]!r} would not return as it was left"  # so the pool runs the call at home
             remove_folder(self._returned)
@@ -550,7 +548,7 @@ class TaskTree(TaskFolder):
         return self.undo_changes
 
     def return_undeclared(self, declared: list[str], /) -> bool:
-        is_returned = self.passes_files or (self.header.is_live and self.header.is_in_place)
+        is_returned = self.file_return.returns_undeclared
         if is_returned:
             self._gather_for_client(declared)
         return is_returned

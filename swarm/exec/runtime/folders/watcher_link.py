@@ -7,6 +7,7 @@ import os
 import select
 import socket
 import threading
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast, final
@@ -39,6 +40,7 @@ class WatcherLink:
     Args:
         root: of the tree.
         store: of the node.
+        variables: of the tasks' environment.
 
     Attributes:
         attempt: the one in progress.
@@ -46,15 +48,16 @@ class WatcherLink:
         pid: of its process.
         events: of the tree, which both processes see.
         lock: is held during each call; hold it to make several in a row.
-        is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
+        handles_privileges: whether the function itself handles `NeedsPrivileges`.
     """
 
-    def __init__(self, attempt: Attempt, root: Path, store: Path) -> None:
+    def __init__(self, attempt: Attempt, root: Path, store: Path, variables: Mapping[str, str]) -> None:
         self.attempt = attempt
-        self.is_managed = False
+        self.handles_privileges = False
         self.lock: Final = threading.RLock()
         self.events: Final = FolderEvents()
         self._store = store
+        self._variables = variables
         self._side, side = socket.socketpair()
         self._alarm, alarm = socket.socketpair()
         self._process = TracerProcess[Watcher](
@@ -103,7 +106,7 @@ class WatcherLink:
 
     def _restart_if_function(self) -> None:
         """End this executor, whose filter cannot be removed. The task's next one here does without."""
-        if self.attempt.kind == KIND_PYTHON and not self.is_managed:
+        if self.attempt.kind == KIND_PYTHON and not self.handles_privileges:
             mark_used(self._store, self.attempt.job, _SETUID)
             os.write(2, f"swarm: setuid and ptrace need {WATCH_VARIABLE}=0; starting again\n".encode())
             os._exit(1)
@@ -132,4 +135,5 @@ class WatcherLink:
         self, root: Path, calls: socket.socket, side: socket.socket, alarm: socket.socket
     ) -> None:
         self._side.close()
-        Watcher(root, self.events, self._store, side, alarm, ClientAccess(ask_desk, ask_peer)).serve(calls)
+        access = ClientAccess(ask_desk, ask_peer)
+        Watcher(root, self.events, self._store, self._variables, side, alarm, access).serve(calls)

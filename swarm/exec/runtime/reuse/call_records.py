@@ -153,7 +153,7 @@ class CallRecords:
             self._read_as_data |= {name for name in own.read if name.endswith(".py")} - (indirect - direct)
         if attempt.kind != KIND_PYTHON:
             return _joined(_NOTHING, own, may_disagree=True)
-        record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
+        record = _joined(self._remembered, own, may_disagree=self._tree.file_return.is_layer)
         has_stored = self._tree.untraced(self._has_stored) or self._was_stored
         for inner in itertools.chain(*current.own_work.ended):
             record = _joined(record, _as_part_of(record, inner), may_disagree=True)
@@ -190,10 +190,9 @@ class CallRecords:
             attempt.trace = trace
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
-        are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files
         if current.own_work.lacks_records():
             own = own._replace(obstacle="they submit tasks")
-        elif effect not in ("", USES_NETWORK) or (own.written and are_writes_effects):
+        elif effect not in ("", USES_NETWORK) or (own.written and self._tree.file_return.are_writes_effects):
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
         own = own._replace(uses_network=own.uses_network or effect == USES_NETWORK)
         installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
@@ -224,7 +223,7 @@ class CallRecords:
             if name not in own.created
         }
         own = own._replace(versions=versions, asked=(), of_worker=tuple(versions))
-        self._remembered = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
+        self._remembered = _joined(self._remembered, own, may_disagree=self._tree.file_return.is_layer)
         self._packed = self._completed(self._remembered, has_layers=False)
 
     def _completed(self, record: TaskRecord, has_layers: bool = True) -> bytes:

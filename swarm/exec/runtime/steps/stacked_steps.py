@@ -119,7 +119,7 @@ class StackedSteps:
         tree = self._tree
         printed = bytearray()
         try:
-            with contextlib.nullcontext() if tree.header.is_live else _capturing(tree, printed):
+            with contextlib.nullcontext() if tree.file_return.has_program else _capturing(tree, printed):
                 outputs = work() if order.is_compared else self._records.run(attempt, work)
         finally:
             if submitter().is_reviewed and (attempt.trace.programs or attempt.trace.missing):

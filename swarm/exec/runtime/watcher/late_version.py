@@ -49,5 +49,5 @@ class CallMark:
             self._cell[0] = _UPDATED
             manifest = TaskInput([digest_of(answer), ENCODING_RAW, answer, None], store)
             if len(answer) > len(manifest.digest):  # else the tree has that version
-                files.load(files.job, ticket, first, manifest, False)
+                files.load(files.job, ticket, first, manifest)
                 files.build(first)

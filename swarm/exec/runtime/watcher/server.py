@@ -31,6 +31,7 @@ from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.wire.codec import pack
 from swarm.workspace.errors import ClientGone, FileUnavailable
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.findings import DIFFERENT, REPOSITORY
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS
@@ -52,6 +53,7 @@ class Watcher(TraceServer):
     Args:
         root, events: of the tree.
         store: of the node.
+        variables: of the tasks' environment.
         side: the socket to the executor's thread.
         alarm: gets a byte when :meth:`check` has something to tell.
 
@@ -66,6 +68,7 @@ class Watcher(TraceServer):
         root: Path,
         events: FolderEvents,
         store: Path,
+        variables: Mapping[str, str],
         side: socket.socket,
         alarm: socket.socket,
         access: ClientAccess,
@@ -77,7 +80,7 @@ class Watcher(TraceServer):
             [f"{form}/" for path in (*beside, store, self._shared) for form in {path, path.resolve()}]
         )
         self.transfers: Final = Transfers(access, self._tracer, self._shared, side, self._is_stopped)
-        self.files: Final = WorkspaceFiles(root, events, store, self.transfers)
+        self.files: Final = WorkspaceFiles(root, events, store, variables, self.transfers)
         self.view: Final = TaskView(self.files, store.parent, own)
         self.changes: Final = TaskChanges(self.files, own)
         self.confined: Final = ConfinedCalls(
@@ -99,11 +102,11 @@ class Watcher(TraceServer):
         self._observer = TaskObserver(self._tree.root, self._skipped)
 
     def load(
-        self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput, passes_files: bool
-    ) -> tuple[Header, list[object]]:
-        """Do `WorkspaceFiles.load`, and also return the manifest's header."""
+        self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput
+    ) -> tuple[Header, FileReturn, list[object]]:
+        """Do `WorkspaceFiles.load`, and also return the manifest's header, and how files return."""
         is_new = job != self.files.job
-        lacking = self.files.load(job, ticket, first, manifest, passes_files)
+        lacking = self.files.load(job, ticket, first, manifest)
         self.forget_observations()
         header = self.files.header
         if is_new:
@@ -121,7 +124,7 @@ class Watcher(TraceServer):
             *[header.layout.top + name for name in header.layout.places],
             packages=str(self._shared),
         )
-        return header, lacking
+        return header, self.files.file_return, lacking
 
     def _follow_libraries(self, header: Header) -> None:
         if self._followed is not None:
@@ -271,6 +274,8 @@ class Watcher(TraceServer):
             if verdict == DIFFERENT:
                 self._refusal = outside.error_for(finding)
                 self._refusal.is_of_node = not outside.around.has_connected
+                if finding.is_moved:
+                    self.changes.moved.undo()
         if self._refusal is not None:
             outside.patterns.clear()
             self._raise_alarm()  # for the next function too

@@ -60,6 +60,10 @@ class TaskChanges:
         self._began = time.time()
         self._own: dict[int, OwnLayers] = {}  # of the last attempt that has asked
 
+    def trust_disk(self) -> None:
+        """Take that tasks share the disk of their user."""
+        self.moved.is_on_users_disk = True
+
     def reset(
         self, keeps_changes: bool, may_return: bool = True, known: Mapping[str, bytes] = {}
     ) -> list[str]:
@@ -101,10 +105,10 @@ class TaskChanges:
         goes_on: bool,
         open_files: OpenFiles | None,
         outward: Relocation | None,
-        is_step: bool,
     ) -> Gathered:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`."""
-        tree, is_in_place = self._tree, self._files.header.is_in_place
+        tree = self._tree
+        file_return = self._files.file_return
         changes, was_held = tree.take_changes(), tree.held
         moves = self._moves_among(changes)
         if open_files is not None and (changes or was_held):  # a call's helper may serve the next call
@@ -114,9 +118,8 @@ class TaskChanges:
         gate = self._files.gate
         appends = {**self._take_untraced_appends(), **gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
-        # The client commits what calls write from the top of the tree; a step's layer has the client's names.
-        layout = Layout() if self._files.header.is_live and not is_step else self._files.header.layout
-        writes = Writes(tree, target, appends if is_in_place else None, layout)
+        layout = Layout() if file_return.has_tree_names else self._files.header.layout
+        writes = Writes(tree, target, appends if file_return.is_merged else None, layout)
         try:
             writes.gather(changes, [outward] if outward else [])
             for name, is_exclusive in gate.claims.items():

@@ -55,7 +55,7 @@ class TaskView:
             self._client = ClientView(tree.root, [header.layout.top], rules)
         else:
             is_outdated = None if self._files.submitted is None else self._files.is_outdated
-            folder = SingleFolder(tree, header, own, self._divert, is_outdated)
+            folder = SingleFolder(tree, header, self._files.file_return, own, self._divert, is_outdated)
             self._client = ClientView(tree.root, folder.tops, folder)
 
     def follow_marks(self, path: Path, first: TaskInput, ticket: bytes, store: Path) -> None:

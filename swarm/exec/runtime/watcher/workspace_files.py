@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import io
 import os
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final, final
@@ -16,6 +17,7 @@ from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import note_given
 from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.exec.runtime.return_choice import file_return_for
 from swarm.exec.runtime.watcher.transfers import Transfers
 from swarm.wire.codec import pack, unpack_body_untrusted
 from swarm.wire.executor_frames import WHEELS
@@ -26,6 +28,7 @@ from swarm.workspace.errors import (
     ClientRefused,
     FileUnavailable,
 )
+from swarm.workspace.file_return import FileReturn
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Entry, Header, Manifest, manifest_untrusted
@@ -47,20 +50,29 @@ class WorkspaceFiles:
     Args:
         root, events: of the tree.
         store: of the node.
+        variables: of the tasks' environment.
 
     Attributes:
-        manifest, job: of the present version.
+        manifest, job, file_return: of the present version.
         submitted: the entries without any layer, for the graph of a script that does not work in place.
         outdated: the names for which :meth:`is_outdated` was true.
         gate: fills the tree's placeholders before they are opened.
         steps: the :attr:`overlay`, None until a step has used it.
     """
 
-    def __init__(self, root: Path, events: FolderEvents, store: Path, transfers: Transfers) -> None:
+    def __init__(
+        self,
+        root: Path,
+        events: FolderEvents,
+        store: Path,
+        variables: Mapping[str, str],
+        transfers: Transfers,
+    ) -> None:
         self.tree: Final = Tree(root, events)
         self.tree.on_fill = partial(note_given, scratch_of(root))
         self.manifest = Manifest(Header(), {}, {})
-        self.gate = Gate(self.tree, Header())
+        self.file_return = FileReturn()
+        self.gate = Gate(self.tree, Header(), self.file_return)
         self.job = ""
         self.submitted: dict[str, Entry] | None = None
         self.outdated: Final[dict[str, Entry]] = {}
@@ -68,6 +80,7 @@ class WorkspaceFiles:
         self._events = events
         self._store = store
         self._shared = store.parent / ENVIRONMENTS
+        self._variables = variables
         self._transfers = transfers
         self._digest = b""  # of the manifest
         self._first = self.manifest  # of the job, to which later versions refer
@@ -103,13 +116,8 @@ class WorkspaceFiles:
             name.partition(".")[0] for folder, _, name in places if f"{folder}/__init__.py" not in entries
         }
 
-    def load(
-        self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput, passes_files: bool
-    ) -> list[object]:
-        """Read a manifest; return the digests and sizes of the cached packs to fetch before :meth:`build`.
-
-        The changes of tasks that pass their files on are merged, as those in place are.
-        """
+    def load(self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput) -> list[object]:
+        """Read a manifest; return the digests and sizes of the cached packs to fetch before :meth:`build`."""
         if ticket != self._transfers.ticket or not ticket:
             self._warned = ""
         self._transfers.ticket = ticket
@@ -125,10 +133,10 @@ class WorkspaceFiles:
             with manifest.open() as file:
                 self.manifest = manifest_untrusted(manifest_in(file), self._first.entries)
         self._digest = manifest.digest
-        if passes_files and not self.header.is_in_place:
+        self.file_return = file_return_for(self._variables, self.header)
+        if self.file_return.is_layer and not self.file_return.is_saved_in_place:
             self.submitted = self.manifest.entries
-            self.manifest = self.manifest._replace(header=self.header._replace(is_in_place=True))
-        self.gate = Gate(self.tree, self.header)
+        self.gate = Gate(self.tree, self.header, self.file_return)
         lacking: list[object] = []
         for digest, size in self.manifest.cached.items():
             mark_used(self._store, job, digest.hex())
