@@ -8,13 +8,13 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from swarm.adapter.returned_files import save_files, written_files
 from swarm.client.specs.held_writes import HeldWrites, holding_writes
 from swarm.trees.changes import Snapshot
 from swarm.trees.descriptors import mapped_among, reading
 from swarm.trees.hard_links import try_link
 from swarm.trees.layout import FOLDERS_VARIABLE
 from swarm.trees.privacy import is_home
-from swarm.trees.returned import save_files, written_files
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import walk
 from swarm.workspace.capture import is_unlisted

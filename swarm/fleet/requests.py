@@ -10,7 +10,7 @@ from typing import Any, final
 
 from swarm.core.errors import ConfigError
 from swarm.home.directory import Home, read_json_file, write_private
-from swarm.trees.save_log import SaveLog
+from swarm.results.save_log import SaveLog
 
 
 def note_started(mesh: str, name: str) -> None:

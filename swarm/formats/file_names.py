@@ -66,8 +66,12 @@ class LocalNames:
         """
         for name in posixpath.normpath(path).split("/"):
             if name not in ("", "."):
-                folder /= self._chosen.get((str(folder), name)) or self._choose(folder, name)
+                folder /= self.name_in(folder, name)
         return folder
+
+    def name_in(self, folder: Path, name: str) -> str:
+        """Do as :meth:`place` for a single name, and return only that."""
+        return self._chosen.get((str(folder), name)) or self._choose(folder, name)
 
     def _choose(self, folder: Path, name: str) -> str:
         chosen, reason = name, ""

@@ -64,7 +64,8 @@ class Home:
         known_nodes: JSON, the addresses of the members that clients without a node have seen.
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
         handled: for which tasks the commands of `swarm results --exec` have run.
-        saved: which results were appended to files, or saved as outputs.
+        saved: which results are saved, and which were appended to files.
+        saving: the plans of the saves in progress, and their locks.
         destinations: where the results of jobs that were submitted from here belong.
         submissions: the command lines of those jobs.
         requests: how services and schedules were started from here.
@@ -96,6 +97,7 @@ class Home:
         self.recording: Final = root / "recording"
         self.handled: Final = root / "handled"
         self.saved: Final = root / "saved.db"
+        self.saving: Final = root / "saving"
         self.destinations: Final = root / "destinations"
         self.submissions: Final = root / "submissions"
         self.requests: Final = root / "requests"
@@ -120,6 +122,13 @@ class Home:
             is_for_everybody = mode & stat.S_ISVTX or root == root.parent  # closing /tmp breaks the system
             if mode & 0o077 and not is_for_everybody:
                 root.chmod(mode & MODE_DIRECTORY)
+
+
+def known_home() -> Home | None:
+    """Return the default home, None for a user who has none."""
+    with contextlib.suppress(ConfigError):
+        return Home()
+    return None
 
 
 def how_to_start() -> str:

@@ -24,7 +24,10 @@ from swarm.core.errors import StorageError, SwarmError
 from swarm.exec.isolation.freezing import signal_trees
 from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime.folders.entered import entered
+from swarm.home.directory import known_home
 from swarm.reservations import reserve
+from swarm.results.changes import SaveRules, Source
+from swarm.results.staging import Staged, why_not_saved
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
 from swarm.tools.commands import read_some, show_output
 from swarm.tools.folders import COMMAND_VARIABLE, serve_changes, stage_changes, subfolders, why_killed
@@ -33,7 +36,6 @@ from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.originals import APPENDED, DELETED, REPLACED
 from swarm.trees.privacy import composed, is_home
 from swarm.trees.selection import mentions_of
-from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import is_in_any, listed
 from swarm.workspace.capture import Capture, Rules
 from swarm.workspace.project import Workspace
@@ -110,6 +112,7 @@ class Allocation:
     def __init__(self, members: list[Member], say: Callable[[str], object]) -> None:
         self.members: Final = members
         self._say = say
+        self._began = time.time()
         self._events: SimpleQueue[tuple[Stream, str]] = SimpleQueue()
         self._is_stopped = False
         for member in members:
@@ -161,31 +164,32 @@ class Allocation:
             Untraceable: see there.
             SwarmError: a node is lost, or a file cannot be saved.
         """
-        from swarm.trees.results import ResultWriter  # it loads SQLite, which agents do not need
+        from swarm.results.saver import Saver  # it loads SQLite, which agents do not need
 
         with contextlib.suppress(NodeLost):
             self.stop()
         self._check_commands()
-        writer, errors = ResultWriter(Path(), self._say, sources="nodes"), list[SwarmError]()
-        with contextlib.ExitStack() as stack:
-            changes = [(member, stack.enter_context(Staged(Path()))) for member in self.members]
-            for member, staged in changes:
+        saver = Saver(Path(), self._say, SaveRules(sources="nodes"), known_home())
+        sources, errors = list[Source](), list[SwarmError]()
+        with saver.new_area() as area:
+            for member in self.members:
+                node, staged = member.site.node, Staged(area)
                 try:
-                    stage_changes(member.folder, member.site.node["name"], staged, self._say)
+                    stage_changes(member.folder, node["name"], staged, self._say)
                 except SwarmError as error:
                     errors.append(error)
-            for member, staged in changes:
-                for name, one in list(staged.originals.items()):
-                    if one.change == DELETED and any(map(Path(name).is_relative_to, kept)):
-                        del staged.originals[name]
+                sources.append(Source(staged, node["name"], str(node["id"]), given_at=self._began))
+            for originals in [source.staged.originals for source in sources]:
+                for name, one in list(originals.items()):
+                    if one.change == DELETED and (errors or any(map(Path(name).is_relative_to, kept))):
+                        del originals[name]
                     # An untraced node knows only that a file has grown. Each rank may have written it anew.
                     if one.change == APPENDED and (one.size or one.mtime_ns):
-                        staged.originals[name] = one._replace(change=REPLACED)
-                try:
-                    node = member.site.node
-                    writer.commit(staged, node["name"], str(node["id"]), deletes=not errors)
-                except (OSError, ValueError) as error:
-                    errors.append(StorageError(why_not_saved(error)))
+                        originals[name] = one._replace(change=REPLACED)
+            try:
+                saver.save(sources)
+            except (OSError, ValueError) as error:
+                errors.append(StorageError(why_not_saved(error)))
         if errors:
             raise errors[0]
 

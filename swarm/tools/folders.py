@@ -13,10 +13,10 @@ from typing import Final
 from swarm.core.errors import StorageError, SwarmError
 from swarm.exec.runtime.calls.outside_writes import OutsideWrites, with_scripts
 from swarm.exec.runtime.folders.entered import entered
+from swarm.results.staging import Staged, why_not_saved
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
 from swarm.trees.originals import pack_originals, read_originals
-from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import Entry, walk
 from swarm.workspace.errors import NeedsPrivileges
 

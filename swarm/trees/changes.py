@@ -14,7 +14,7 @@ SELECTION_VARIABLE: Final = "SWARM_SELECTED_FILES"
 """Set in an environment whose `working_dir` is a selection: nodes undo what each task changes in it."""
 
 STAGING_PREFIX: Final = ".swarm-staged-"
-"""Begins the names of the folders of `swarm.trees.staging`, which belong to no project."""
+"""Begins the names of the folders of `swarm.results.staging`, which belong to no project."""
 
 _SKEW_S: Final = 5.0
 
@@ -62,9 +62,19 @@ def version_at(path: Path | str) -> Version | None:
         return None
 
 
+def nanoseconds(time_s: float) -> int:
+    """Return a `time.time` in nanoseconds; whole seconds stay whole."""
+    seconds, fraction = divmod(time_s, 1)
+    return int(seconds) * 10**9 + round(fraction * 10**9)
+
+
 def has_changed_since(path: Path, moment: float) -> bool:
     """Return whether a file was written or replaced after a `time.time`, for when no version is known."""
-    status = path.stat() if path.exists() else path.lstat()
+    return is_newer(path.stat() if path.exists() else path.lstat(), moment)
+
+
+def is_newer(status: os.stat_result, moment: float) -> bool:
+    """Do as :func:`has_changed_since`, given the status of a file or link."""
     # An editor may rename an older file into its place. A camera's clock may be years ahead.
     return any([moment < one < time.time() + _SKEW_S for one in (status.st_mtime, status.st_ctime)])
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Final, NamedTuple
@@ -47,6 +48,11 @@ class Original(NamedTuple):
     size: int
     change: int = REPLACED
     mtime_ns: int = 0
+
+    @property
+    def is_file(self) -> bool:
+        """Whether it tells a version. That of a folder does not, and that of a link need not."""
+        return bool(self.digest or self.size or self.mtime_ns)
 
     def is_at(self, path: Path) -> bool:
         """Return whether a file is this version."""
@@ -88,6 +94,11 @@ def digest_and_size(file: IO[bytes], size_max: int = 1 << 62) -> tuple[bytes, in
         digest.update(piece)
         size += len(piece)
     return digest.digest(), size
+
+
+def link_digest(path: Path | str) -> bytes:
+    """Return the digest of the target of a symbolic link; raises OSError."""
+    return hashlib.blake2b(os.fsencode(Path(path).readlink()), digest_size=DIGEST_SIZE).digest()
 
 
 def original_of(path: Path, digest: bytes, size: int) -> Original:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import functools
-import mmap
 import os
 import posixpath
 import shutil
@@ -16,12 +15,9 @@ from typing import Final, TypeAlias, final
 
 from swarm.formats.file_names import LocalNames, allowed_name
 from swarm.trees.attributes import inherit_attributes
-from swarm.trees.descriptors import appending, reading
+from swarm.trees.descriptors import reading
 
 CONFLICTS_SHOWN_MAX: Final = 10
-_IN_MEMORY_BYTES_MAX: Final = 32 * 1024 * 1024
-EDITED: Final = "has changed since the job was submitted"
-NOT_SENT: Final = "was not sent to the task, so it is kept"
 
 Pieces: TypeAlias = Iterable[bytes | memoryview]
 Guard: TypeAlias = Callable[[Path], str]
@@ -51,7 +47,6 @@ class TreeWriter:
         self._root, self._guard, self._say, self._sources = root, guard, say, sources
         self._names = LocalNames(say)
         self._written: dict[Path, Hashable] = {}
-        self._found: set[Path] = set()
         self._conflict_count = 0
 
     def place(self, name: str) -> Path:
@@ -59,10 +54,6 @@ class TreeWriter:
         if name.startswith("/") or ".." in name.split("/"):
             raise PermissionError(errno.EPERM, "the name leads out of the folder", name)
         return self._names.place(self._root, name)
-
-    def has_written(self, path: Path) -> bool:
-        """Return whether it has put a file at a place, or found one there that equals its own."""
-        return path in self._written or path in self._found
 
     def folder(self, name: str, mode: int = 0o777, sets_mode: bool = False) -> Path:
         """Make a folder and return it. With `sets_mode`, one that exists gets its rights for others."""
@@ -114,7 +105,6 @@ class TreeWriter:
         reason, count = self._why_kept(target, source, guard), 1
         while reason and self._why_kept(target, source, guard):
             if is_equal(path, target):
-                self._found.add(target)
                 return target
             mark = label.replace("/", "_")[:100] + f"-{count}" * (count > 1)
             target, count = wanted.with_name(allowed_name(f"{wanted.stem}.{mark}{wanted.suffix}")), count + 1
@@ -135,11 +125,6 @@ class TreeWriter:
             more = "; later conflicts are not listed" * (self._conflict_count == CONFLICTS_SHOWN_MAX)
             self._say(f"{reason}; the version of {label} is in {target}{more}")
         return target
-
-    def replace(self, path: Path, name: str) -> Path:
-        """Move a file or link to its place, whoever has written what is there, and return that place."""
-        self._written.pop(self.place(name), None)
-        return self.put(path, name, guard=lambda _place: "")
 
     def _follow_renaming(self, link: Path, name: str) -> None:
         """Point a link at the name that its target has on this disk."""
@@ -203,39 +188,6 @@ def _copy_whole(path: Path, target: Path) -> None:
         inherit_attributes(copy, target)
         copy.replace(target)
     path.unlink()
-
-
-def append_once(path: Path, offset: int, target: Path, record: Callable[[], object]) -> None:
-    """Append a file from an offset on with one write, which other writers cannot split, and record that."""
-    with contextlib.ExitStack() as stack:
-        is_small = path.stat().st_size <= _IN_MEMORY_BYTES_MAX
-        with path.open("rb") as source:
-            content = (
-                source.read()
-                if is_small
-                else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
-            )
-        if is_small:
-            path.unlink()  # its space goes to the target
-        part = stack.enter_context(memoryview(content)[offset:])
-        file = stack.enter_context(appending(target))
-        before, start, count = file.tell(), 0, 0
-        try:
-            count = file.write(part)
-            start = file.tell() - count
-            while count < len(part):  # beyond 2 GB, or to learn why the write was short
-                with part[count:] as rest:
-                    count += file.write(rest)
-        except OSError:
-            # Half a part is taken back only if no other writer's bytes lie within it or behind it.
-            if count and os.fstat(file.fileno()).st_size == start + count:
-                file.truncate(start)
-            raise
-        except BaseException:  # Ctrl-C takes effect before or after a write
-            if file.tell() != before:
-                record()
-            raise
-        record()
 
 
 def is_equal(one: Path, other: Path) -> bool:

@@ -24,9 +24,10 @@ import swarm
 from swarm.client.specs.program_orders import CREATED
 from swarm.errors import TaskFailed
 from swarm.exec.isolation import namespaces, sandbox
+from swarm.results.changes import Source
+from swarm.results.saver import Saver
+from swarm.results.staging import Staged
 from swarm.serialization.folders.directories import stage_directory
-from swarm.trees.results import ResultWriter
-from swarm.trees.staging import Staged
 from swarm.workspace import project
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS
@@ -144,9 +145,10 @@ def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(lap
                 continue
             assert future.result() == expected, (seed, command)
             if packed := future["files"].fetched()[0]:
-                with Staged(laptop.project) as staged:
-                    stage_directory(io.BytesIO(packed), staged)
-                    ResultWriter(laptop.project, print).commit(staged, "task", "task")
+                saver = Saver(laptop.project, print)
+                with saver.new_area() as area:
+                    stage_directory(io.BytesIO(packed), staged := Staged(area))
+                    saver.save([Source(staged, "task", "task")])
             got, wanted = state(laptop.project), state(local)
             assert not [name for name in {*got, *wanted} if got.get(name) != wanted.get(name)], (
                 seed,

@@ -109,6 +109,7 @@ def results_command(
         delivery = Delivery(save, output, as_json, is_tree=is_tree, submitted_at=submitted_at)
         _choose_place(delivery, row, tasks, is_whole=task is None)
         delivery.prepare()
+        delivery.expect(listing)
         delivery.deliver_steps(opened, tasks, listing if task is None else None)
         delivery.deliver(opened, tasks)
         unfinished = None if state == "done" else _save_unfinished(opened, row, task, delivery)

@@ -18,6 +18,7 @@ import click
 from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import JobArguments
+from swarm.results.interrupted import complete_saves
 from swarm.trees.walk import absolute, is_in_any, listed, walk
 
 if TYPE_CHECKING:
@@ -112,6 +113,7 @@ def workspace_for(
     from swarm.trees.selection import mentions_of
     from swarm.workspace.project import Workspace
 
+    complete_saves(Path(), complain)
     workspace = Workspace(detached=args.is_detached, in_place=in_place)
     workspace.fit_to_folder()
     workspace.leave_out([Path(args.checkpoint).as_posix()] if args.checkpoint else [])

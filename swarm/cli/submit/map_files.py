@@ -39,7 +39,7 @@ class NamedFiles:
 
     def __init__(self, template: Template, has_values: bool = True, word: str = "") -> None:
         from swarm.home.directory import Home
-        from swarm.trees.save_log import SaveLog
+        from swarm.results.save_log import SaveLog
         from swarm.trees.selection import Selection
 
         self._template = template

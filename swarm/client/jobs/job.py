@@ -527,7 +527,8 @@ class ClientJob(FutureSource):
         if self.writes is not None:
             (files, job), node = self.writes, self._owner.node_name(row[2])
             name, is_done = self.task_name(task), isinstance(outputs, list)
-            if cause := files.on_ended(job, task, row[1], node, is_done, name):
+            failure = None if is_done else completion_untrusted(row).failure
+            if cause := files.on_ended(job, task, row[1], node, failure, name):
                 # The second output of a range says which calls have run, and must not run again.
                 has_report = is_done and any([one.has_range(task) for one in list(self.table.arrays)])
                 report = outputs_untrusted(outputs)[1:] if has_report else []

@@ -13,8 +13,9 @@ from __future__ import annotations
 import threading
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Any, Final, final
 
+from swarm.client.console.stderr import say_line
 from swarm.client.jobs.downloads import Downloads
 from swarm.client.jobs.task_errors import unsaved_error
 from swarm.client.specs.allowed_misses import refuse_faults
@@ -28,22 +29,10 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob, Update
     from swarm.client.specs.own_folder import OwnFolder
+    from swarm.results.saver import Saver
+    from swarm.results.staging import Staged
 
 _OF_STEPS: Final = {PASSES_FILES_VARIABLE: "1", AS_SUBMITTED_VARIABLE: "1"}
-
-
-class _Version(NamedTuple):
-    """What a task has left at a name.
-
-    Attributes:
-        task_count: of the job when it was saved; later tasks see it.
-        is_update: whether it depends on what the task has found there.
-    """
-
-    task: int
-    task_count: int
-    digest: bytes
-    is_update: bool
 
 
 @final
@@ -59,7 +48,8 @@ class ReturnedFiles:
         self._behind_saved: set[int] = set()  # tasks that have a saved layer, or descend from one that has
         self._unclaimed: dict[int, list[Output]] = {}  # of tasks that a restarted script has yet to submit
         self._writers: set[int] = set()
-        self._saved: dict[str, _Version] = {}
+        self._saver: Saver | None = None
+        self._task_counts: dict[int, int] = {}  # of the job when each was saved; later tasks see its files
         self._waiting: deque[tuple[Update, dict[int, list[Output]]]] = deque()
         self._lock = threading.Lock()
         self._saving = threading.Lock()
@@ -153,44 +143,36 @@ class ReturnedFiles:
         job.mesh.in_session(partial(self._release, count))
 
     def _save(self, task: int, outputs: list[Output]) -> None:
-        from swarm.workspace.steps import layers  # most futures write no file
+        from swarm.results.changes import Place, SaveRules, Source, Turn  # most futures write no file
+        from swarm.results.layers import save_in_copy
+        from swarm.results.saver import Saver
+        from swarm.workspace.steps import layers
         from swarm.workspace.steps.records import step_records_untrusted
-        from swarm.workspace.steps.unpacking import apply_changes
 
         downloads = Downloads(self._job.mesh)
         layer = outputs[-2].data or downloads.fetch(self._job.job, task, len(outputs) - 2)
         (record,) = step_records_untrusted(self._fetched(task, outputs, len(outputs) - 1))
         with self._lock:
             self._behind_saved |= _reachable(task, self._children, self._behind_saved)
-        faults: list[str] = []
+        files = layers.combined(layers.layer_untrusted(layer))
+        label = self._job.task_name(task)
+
+        def has_seen(other: Turn) -> bool:
+            is_later = task >= self._task_counts[other.task]
+            return is_later or other.task in _reachable(task, self._parents, set())
+
+        def source_of(staged: Staged) -> Source:
+            return Source(staged, label, str(task), Turn("", task), has_seen=has_seen)
+
         with self._saving:
-            for name, changes in sorted(layers.combined(layers.layer_untrusted(layer)).items()):
-                if changes[0].kind in (layers.FILE, layers.LINK, layers.REMOVED):
-                    count = self._job.builder.task_count()
-                    version = _Version(task, count, changes[0].digest, record.builds_on(name))
-                    rival = self._rival(name, version)
-                    if rival is not None and (rival.is_update or version.is_update):
-                        faults.append(
-                            f"{self._job.task_name(task)!r} and another task have each built on {name!r} "
-                            "without the other's changes; wait for one, or pass its future as an argument"
-                        )
-                    if rival is not None and rival.task > task:  # a local run leaves the last task's
-                        continue
-                    self._saved[name] = version
-                faults += apply_changes(self._own.root / name, changes)
-        refuse_faults(faults)
+            rules = SaveRules(Place.COPY, reports_updates=True)
+            self._saver = saver = self._saver or Saver(self._own.root, say_line, rules)
+            self._task_counts[task] = self._job.builder.task_count()
+            save_in_copy(saver, files, source_of, set(filter(record.builds_on, files)))
+            refuse_faults(saver.take_faults())
 
     def _fetched(self, task: int, outputs: list[Output], number: int) -> bytes:
         return outputs[number].data or self._job.mesh.fetch_output(self._job.job, task, number)[0]
-
-    def _rival(self, name: str, version: _Version) -> _Version | None:
-        """Return the saved version of a name, if it matters and the task of a new one could not see it."""
-        saved = self._saved.get(name)
-        if saved is None or version.task >= saved.task_count:
-            return None
-        if saved.digest == version.digest and not version.is_update:
-            return None
-        return None if saved.task in _reachable(version.task, self._parents, set()) else saved
 
 
 def _is_long(row: Any) -> bool:

@@ -142,7 +142,7 @@ def node_lost_error(reason: str, name: str = "", node: str = "") -> TaskFailed:
 
 def unsaved_error(cause: Exception, name: str, node: str, was_staged: bool) -> TaskFailed:
     """Return the error of a call that has returned, but whose files this computer cannot save."""
-    from swarm.trees.staging import why_not_saved  # few programs get here
+    from swarm.results.staging import why_not_saved  # few programs get here
 
     error = TaskFailed(f"task {name!r} ran on {node}, but this computer {why_not_saved(cause)}", name, node)
     error.failure_code = "commit_failed" if was_staged else "staging_failed"

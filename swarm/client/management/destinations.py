@@ -68,5 +68,10 @@ def forget_destination(job: str) -> None:
         _path_of(job).unlink()
 
 
+def scope_of(job: bytes, folder: Path) -> str:
+    """Return the `Saver.scope` of a job in a folder; a plain retry has that of its first job."""
+    return f"{job.hex()} {folder.resolve()}"
+
+
 def _path_of(job: str) -> Path:
     return Home().destinations / f"{job}.json"

@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import hashlib
 import io
 import pickle
 import re
 import stat
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.client.management.queries import Say, warn
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result
 from swarm.core.errors import SerializationError, StorageError
 from swarm.core.ids import KEYED_HEAD_SIZE, KEYED_HEAD_START
 from swarm.formats.file_names import allowed_name
-from swarm.trees.staging import Staged, naming
-from swarm.trees.writer import TreeWriter
+from swarm.results.changes import Place, SaveRules, Source
+from swarm.results.staging import Staged
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
+
+if TYPE_CHECKING:
+    from swarm.results.saver import Saver
 
 NAME_BYTES_MAX: Final = 200
 _NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f/]")
@@ -72,40 +76,50 @@ class ResultFolder:
         for index in sorted(names) if len(names) > len(self._folders) else []:
             self.folder_of(index, names[index])
 
-    def save(self, results: list[Result]) -> None:
-        """Write the fetched results of one task.
+    def save(self, *tasks: list[Result]) -> None:
+        """Write the fetched results of some tasks.
 
         Raises:
             StorageError: the directory cannot be written.
             SerializationError: a value with arrays cannot be loaded here.
         """
-        writer = TreeWriter(self.folder_of(results[0].order, results[0].name), say=self._say)
-        with writing_into(self.root, self._option):
-            paths = {result.path for result in results}
-            for result in sorted(results, key=lambda one: one.role == STDOUT):
-                if result.role in (STDOUT, CREATED) and not result.size:
-                    continue
-                if result.role == STDOUT:
-                    name = "_stdout" if "stdout" in paths else "stdout"
-                elif result.role in (FILE, CREATED):
-                    name = output_path(result)
-                else:
-                    ending = "" if result.encoding in (ENCODING_RAW, ENCODING_DIRECTORY) else ".pickle"
-                    name = f"result{f'-{result.output}' if len(results) > 1 else ''}{ending}"
-                if result.encoding != ENCODING_DIRECTORY:
-                    writer.overwrite(name, _plain_content(result))
-                    continue
-                with Staged(writer.folder("")) as staged:
-                    stage_result(result, name, staged)
-                    self.unrelocated.update(staged.unrelocated)
-                    for entry in staged.entries():
-                        paths.add(entry.name)
-                        try:
-                            writer.folder(entry.name) if entry.is_folder else writer.put(
-                                entry.path, entry.name
-                            )
-                        except OSError as error:
-                            raise naming(error, writer.place(entry.name)) from None
+        with writing_into(self.root, self._option), self._saver.new_area() as area:
+            self._saver.save([self._staged(results, Staged(area)) for results in tasks])
+
+    def save_files(self, files: Iterable[tuple[str, Iterable[bytes]]]) -> None:
+        """Write some files into the directory, given their names and content; raises StorageError."""
+        with writing_into(self.root, self._option), self._saver.new_area() as area:
+            staged = Staged(area)
+            for name, pieces in files:
+                staged.add(name, stat.S_IFREG, pieces)
+            self._saver.save([Source(staged, "job", "")])
+
+    @functools.cached_property
+    def _saver(self) -> Saver:
+        from swarm.results.saver import Saver  # it loads SQLite
+
+        return Saver(self.root, self._say, SaveRules(Place.RESULTS))
+
+    def _staged(self, results: list[Result], staged: Staged) -> Source:
+        folder = self.folder_of(results[0].order, results[0].name).name
+        for result in sorted(results, key=lambda one: one.role == STDOUT):
+            if result.role in (STDOUT, CREATED) and not result.size:
+                continue
+            if result.role == STDOUT:
+                is_taken = any([entry.name == f"{folder}/stdout" for entry in staged.entries()])
+                name = "_stdout" if is_taken else "stdout"
+            elif result.role in (FILE, CREATED):
+                name = output_path(result)
+            else:
+                ending = "" if result.encoding in (ENCODING_RAW, ENCODING_DIRECTORY) else ".pickle"
+                name = f"result{f'-{result.output}' if len(results) > 1 else ''}{ending}"
+            if result.encoding == ENCODING_DIRECTORY:
+                stage_result(result, f"{folder}/{name}", staged)
+                self.unrelocated.update(staged.unrelocated)
+            else:
+                staged.add(f"{folder}/{name}", stat.S_IFREG, _plain_content(result))
+        staged.originals.clear()  # they concern the user's folder
+        return Source(staged, folder, folder)
 
     def _unique(self, name: str) -> str:
         """Return a name that no earlier task has, also where the file system ignores case."""
@@ -153,19 +167,16 @@ def _plain_name(text: str) -> str:
     return f"_{name}" if name in ("", ".", "..") else name
 
 
-def save_flat(result: Result, name: str, folder: Path) -> None:
-    """Write a fetched result into the file ``<index>-<name>[.<output>][.pickle|.tar]``.
+def flat_file(result: Result, name: str) -> tuple[str, Iterator[bytes]]:
+    """Return the name ``<index>-<name>[.<output>][.pickle|.tar]`` for a fetched result, and its content.
 
     Raises:
-        StorageError: the directory cannot be written.
         SerializationError: a value with arrays cannot be loaded here.
     """
     plain = file_name("".join([sign if sign.isalnum() or sign in "._-" else "_" for sign in name]))
     number = f".{result.output}" if result.output else ""
     ending = {ENCODING_RAW: "", ENCODING_DIRECTORY: ".tar"}.get(result.encoding, ".pickle")
-    pieces = _plain_content(result)
-    with writing_into(folder, "-o"):
-        TreeWriter(folder).overwrite(f"{result.order}-{plain}{number}{ending}", pieces)
+    return f"{result.order}-{plain}{number}{ending}", _plain_content(result)
 
 
 def _plain_content(result: Result) -> Iterator[bytes]:

@@ -68,6 +68,11 @@ class Result:
     edits: Sequence[tuple[int, str, str]] = ()
     place: int = 0
 
+    @property
+    def save_key(self) -> str:
+        """Identifies its task for the saver."""
+        return f"{self.job.hex()} {self.task}"
+
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
         return {STDOUT: "stdout", CREATED: "files"}.get(self.role) or self.path or str(self.output)

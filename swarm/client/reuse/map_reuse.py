@@ -29,10 +29,9 @@ from swarm.client.specs.options import make_options
 from swarm.client.specs.parts import Data
 from swarm.core.errors import SwarmError
 from swarm.home.directory import Home, default_home
+from swarm.results.save_log import SaveLog
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import is_within
-from swarm.trees.results import has_appended
-from swarm.trees.save_log import SaveLog
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskSpec, data_output_untrusted
@@ -310,7 +309,7 @@ class _Pair:
         """Return why the task has to run again if its saved lines were removed: they are saved only once."""
         key = f"{self._run.results[0].job.hex()} {self._run.results[0].task}"
         for name, is_there in self.appends().items():
-            if not is_there and has_appended(SaveLog(Home(default_home()).saved), self._path_of(name), key):
+            if not is_there and SaveLog(Home(default_home()).saved).has_appended(self._path_of(name), key):
                 return f"their lines were removed from {name!r}"
         return ""
 

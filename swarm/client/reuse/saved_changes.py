@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, final
 
 from swarm.client.management.results import list_results
-from swarm.client.steps.results import StepResults, saved_position
+from swarm.client.steps.graph_changes import saved_position
+from swarm.client.steps.results import StepResults
 from swarm.core.errors import SwarmError
 from swarm.home.directory import Home, default_home
-from swarm.trees.results import has_appended
-from swarm.trees.save_log import SaveLog
+from swarm.results.save_log import SaveLog
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps.layers import TAIL, Change, histories
 
@@ -56,7 +56,7 @@ class SavedChanges:
         log = SaveLog(Home(default_home()).saved)
         for step, change in changes:
             if all([other.kind == TAIL for other in by_name[change.name]]):
-                if has_appended(log, root / change.name, f"{step.job.hex()} {step.task}"):
+                if log.has_appended(root / change.name, step.save_key):
                     self._appends[change.name].append(change)
         for step in steps:
             for run in self._results.records(step):

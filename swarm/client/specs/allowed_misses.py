@@ -27,6 +27,6 @@ def may_miss(path: Path | str) -> bool:
 
 
 def refuse_faults(faults: list[str]) -> None:
-    """Raise StorageError for the first of some `ResultWriter.faults`, unless the user accepts them."""
+    """Raise StorageError for the first of some `Saver.faults`, unless the user accepts them."""
     if faults and not allows_missing():
         raise StorageError(f"{faults[0]}; {ALLOW_MISSING_VARIABLE}=1 accepts the results as they are")

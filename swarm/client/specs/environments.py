@@ -67,6 +67,7 @@ from swarm.exec.ipc.variables import (
     RECORDS_VARIABLE,
 )
 from swarm.packages import catalog
+from swarm.results.interrupted import complete_saves
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
@@ -270,6 +271,7 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
 
 def program_workspace(root: Path | None = None, is_live: bool = True) -> Workspace:
     """Return a new workspace for the tasks of this program, by default of the current folder."""
+    complete_saves(Path(root or ""), say_line)
     workspace = Workspace(root, in_place=is_live, live=is_live, flag="workspace=[{!r}]")
     workspace.fit_to_folder()
     return workspace

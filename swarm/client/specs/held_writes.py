@@ -7,7 +7,6 @@ import errno
 import os
 import pickle
 import shutil
-import stat
 import tempfile
 import threading
 import time
@@ -16,23 +15,22 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import IO, Final, final
 
+from swarm.client.console.stderr import say_line
 from swarm.exec.isolation.open_in_children import open_in_children
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
-from swarm.trees.attributes import inherit_attributes
-from swarm.trees.descriptors import inode_of, open_inodes, reading
-from swarm.trees.hard_links import try_link
+from swarm.home.directory import known_home
+from swarm.results.changes import Conflict, SaveRules, Source
+from swarm.results.staging import Staged, StagingArea
+from swarm.trees.changes import nanoseconds
+from swarm.trees.descriptors import inode_of, open_inodes
 from swarm.trees.originals import (
     APPENDED,
     CLAIMED,
-    DELETED,
-    NEW_MODE,
     Original,
     as_overwritten,
-    digest_and_size,
 )
-from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
-from swarm.trees.writer import TreeWriter, append_once
+from swarm.trees.writer import is_equal
 from swarm.workspace.errors import Outdated, Refused
 from swarm.workspace.packs import CHUNK_BYTES_MIN, FIXED_CHUNK_BYTES
 from swarm.workspace.project import Workspace
@@ -63,6 +61,7 @@ class HeldWrites:
 
     def __init__(self) -> None:
         self.is_discarded = False
+        self._given_at = time.time()
         self._staged: Staged | None = None
         self._entries: dict[str, Entry] = {}
         self._originals: dict[str, Original] = {}
@@ -74,6 +73,7 @@ class HeldWrites:
             self._staged, self._entries = staged, {one.name: one for one in staged.entries()}
             originals = as_overwritten(staged.originals)
             self._originals = {name: one for name, one in originals.items() if one.change != CLAIMED}
+            staged.originals = self._originals
             if self.is_discarded:
                 self.discard()
 
@@ -111,12 +111,10 @@ class HeldWrites:
         """Leave out a file if the one below a folder has its content already; return whether it has."""
         with self._lock, contextlib.suppress(OSError):
             entry = self._entries.get(name)
-            if entry and entry.is_file and entry.status.st_size == (root / name).stat().st_size:
-                with entry.path.open("rb") as staged, reading(root / name) as present:
-                    if digest_and_size(staged) == digest_and_size(present):
-                        del self._entries[name]
-                        self._originals.pop(name, None)
-                        return True
+            if self._staged and entry and entry.is_file and is_equal(entry.path, root / name):
+                del self._entries[name]
+                self._staged.leave_out(name)
+                return True
         return False
 
     def dump(self, file: IO[bytes]) -> list[range]:
@@ -140,12 +138,12 @@ class HeldWrites:
 
     def load(self, file: IO[bytes], root: Path) -> None:
         """Stage such a copy for a task's workspace at `root`; raises OSError and ValueError."""
-        staged = Staged(root, [Path(tempfile.gettempdir()), root.parent])
+        staged = Staged(StagingArea(root, [Path(tempfile.gettempdir()), root.parent]))
         staged.originals, count = pickle.load(file)
         for _ in range(count):
             name, mode, mtime, size = pickle.load(file)
             pieces = (file.read(min(size - at, _PIECE_BYTES)) for at in range(0, size, _PIECE_BYTES))
-            staged.add(name, mode, pieces, mtime)
+            staged.add(name, mode, pieces, nanoseconds(mtime))
         self.hold(staged)
 
     def discard(self) -> None:
@@ -153,7 +151,7 @@ class HeldWrites:
         with self._lock:
             self.is_discarded, self._entries, self._originals = True, {}, {}
             if self._staged is not None:
-                self._staged.discard()
+                self._staged.area.discard()
 
     def commit(self, workspace: Workspace, unconditional: Container[str]) -> None:
         """Put the files in place. Each name must be as the task found it, unless it is `unconditional`.
@@ -168,55 +166,51 @@ class HeldWrites:
                 raise Outdated("its files were discarded")
             if not self.names():
                 return
+            assert self._staged is not None, "it has names"
+            from swarm.results.saver import Saver  # it loads SQLite
+
             root = workspace.top
+
+            def is_forced(name: str) -> bool:
+                return name in unconditional and (not (root / name).is_symlink() or (root / name).is_dir())
+
             try:
                 for name in self.names():
-                    self._check(root, name, name in unconditional)
+                    self._check(root, name)
                 self._check_space(root)
                 self._check_closed(root)
-                own = [
-                    one for one in self._entries if not (self._is(one, APPENDED) and (root / one).exists())
-                ]
-                rest = self._claim(root, unconditional)
             except OSError as error:
                 raise Refused(f"its files cannot be saved: {error}") from None
+            own = [one for one in self._entries if not (self._is(one, APPENDED) and (root / one).exists())]
+            saver = Saver(root, say_line, SaveRules(is_strict=True), known_home())
             try:
-                self._apply(root, rest)
+                saver.save([Source(self._staged, "call", "", given_at=self._given_at, is_forced=is_forced)])
+            except Conflict as conflict:
+                own = []
+                if conflict.is_in_use:
+                    raise Refused(f"it replaces or deletes {conflict.name!r}, which is open") from None
+                raise Outdated(f"it uses {conflict.name!r}, which changes while it runs") from None
             finally:
                 workspace.note_returned(own)
-                self.discard()
+            self.discard()
 
     def _is(self, name: str, change: int) -> bool:
         return name in self._originals and self._originals[name].change == change
 
-    def _check(self, root: Path, name: str, is_unconditional: bool) -> None:
-        path, entry, original = root / name, self._entries.get(name), self._originals.get(name)
-        is_there, is_folder = os.path.lexists(path), path.is_dir() and not path.is_symlink()
-        if entry is not None and entry.is_folder and original is None:
-            is_valid = not is_there or (is_unconditional and path.is_dir())
-            if is_there and is_valid:
-                return
-        elif entry is not None and entry.is_folder and original == NEW_MODE:
-            is_valid = is_folder
-        elif is_folder:
-            inside = [f"{name}/{one.name}" for one in path.iterdir()]
-            is_valid = self._is(name, DELETED) and all([self._is(one, DELETED) for one in inside])
-        elif path.is_symlink():
-            is_valid = self._is(name, DELETED)
-        elif is_unconditional:
-            is_valid = not is_there or path.is_file()
-        else:
-            is_valid = original.is_at(path) if original and not self._is(name, APPENDED) else not is_there
-        if not is_valid:
-            raise _outdated(name)
+    def _check(self, root: Path, name: str) -> None:
+        """Refuse what a local call would do otherwise than by a rename."""
+        path = root / name
+        if name in self._entries and self._entries[name].is_folder and path.is_dir():
+            return
         is_barred = any([one.exists() and not os.access(one, os.W_OK) for one in (path, path.parent)])
         if is_barred or (IS_WINDOWS and allowed_name(path.name) != path.name):
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), name)
-        if entry is not None and not self._is(name, APPENDED) and path.is_file() and path.stat().st_nlink > 1:
+        is_whole = name in self._entries and not self._is(name, APPENDED)
+        if is_whole and path.is_file() and path.lstat().st_nlink > 1:
             raise Refused(f"it writes {name!r}, which is a hard link")
 
     def _check_closed(self, root: Path) -> None:
-        """A file is replaced by renaming, so whoever has it open would keep the old one."""
+        """A file is replaced by renaming, so a reader in the program would keep the old one."""
         if names := self.displaced(root):
             held = open_inodes() | open_in_children([root / name for name in names])
             for name in names:
@@ -230,76 +224,3 @@ class HeldWrites:
         for part in parts:
             if (root / part.name).exists() and shutil.disk_usage(part.path.parent).free < size:
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), part.name)
-
-    def _claim(self, root: Path, unconditional: Container[str]) -> list[Entry]:
-        """Make the folders, and the files that no other process may make first; return the other entries."""
-        rest: list[Entry] = []
-        retyped = tuple([f"{name}/" for name in self._entries if self._is(name, DELETED)])
-        with contextlib.ExitStack() as undo:
-            for name, entry in self._entries.items():
-                path, is_new = root / name, name not in self._originals or self._is(name, APPENDED)
-                try:
-                    if f"{name}/".startswith(retyped) or self._originals.get(name) == NEW_MODE:
-                        rest.append(entry)
-                    elif entry.is_folder:
-                        path.mkdir(entry.status.st_mode & 0o777 | stat.S_IRWXU)
-                        undo.callback(_remove_if_empty, path)
-                    elif entry.is_file and is_new and name not in unconditional:
-                        _create(entry.path, path)
-                        undo.callback(path.unlink)
-                    else:
-                        rest.append(entry)
-                except FileExistsError:
-                    if name not in unconditional:
-                        raise _outdated(name) from None
-            undo.pop_all()
-        return rest
-
-    def _apply(self, root: Path, entries: list[Entry]) -> None:
-        writer = TreeWriter(root)
-        deleted = sorted([name for name in self._originals if self._is(name, DELETED)], reverse=True)
-        for entry in entries:
-            try:
-                if self._is(entry.name, DELETED):  # it takes the place of another kind of file
-                    for name in [one for one in deleted if f"{one}/".startswith(f"{entry.name}/")]:
-                        _remove(root / name)
-                        deleted.remove(name)
-                if entry.is_folder:
-                    writer.folder(
-                        entry.name, entry.status.st_mode & 0o777, self._originals.get(entry.name) == NEW_MODE
-                    )
-                elif self._is(entry.name, APPENDED):
-                    (root / entry.name).touch(entry.status.st_mode & 0o777)
-                    append_once(entry.path, 0, root / entry.name, lambda: None)
-                else:
-                    writer.put(entry.path, entry.name)
-            except OSError as error:
-                raise naming(error, root / entry.name) from None
-        for name in deleted:
-            _remove(root / name)
-
-
-def _outdated(name: str) -> Outdated:
-    return Outdated(f"it uses {name!r}, which changes while it runs")
-
-
-def _create(staged: Path, target: Path) -> None:
-    """Give a file a name; FileExistsError if that is taken."""
-    inherit_attributes(staged, target)
-    if try_link(staged, target):
-        staged.unlink()
-    else:
-        target.touch(exist_ok=False)
-        shutil.move(staged, target)
-
-
-def _remove(path: Path) -> None:
-    if path.is_dir() and not path.is_symlink():
-        path.rmdir()
-    else:
-        path.unlink(missing_ok=True)
-
-
-def _remove_if_empty(folder: Path) -> None:
-    with contextlib.suppress(OSError):
-        folder.rmdir()

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import IO, Final, cast, final
 
+from swarm.results.staging import Staged, StagingArea
 from swarm.serialization.folders.directories import stage_directory
-from swarm.trees.staging import Staged
 
 
 @final
@@ -23,7 +23,7 @@ class IncomingWrites:
     """
 
     def __init__(self, root: Path, apart: Iterable[Path] = ()) -> None:
-        self.staged: Final = Staged(root, apart)
+        self.staged: Final = Staged(StagingArea(root, apart))
         self.is_complete = False
         self.error: Exception | None = None
         self._piece, self._received, self._first_hash = io.BytesIO(), 0, 0
@@ -64,7 +64,7 @@ class IncomingWrites:
             self._has_ended = True
             self._changed.notify_all()
             self._changed.wait_for(lambda: not self._is_unpacking)
-            self.staged.discard()
+            self.staged.area.discard()
 
     def read(self, size: int) -> bytes:
         """For tarfile: return up to `size` bytes, after waiting for the next piece if need be."""
@@ -81,6 +81,6 @@ class IncomingWrites:
                 self.is_complete = True
             except Exception as error:
                 self.error = error.with_traceback(None)
-                self.staged.discard()
+                self.staged.area.discard()
             self._is_unpacking, self._has_ended, self._piece = False, True, io.BytesIO()
             self._changed.notify_all()

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say_line
@@ -20,12 +20,12 @@ from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.exec.ipc.missed_files import advice_for, misses_in
 from swarm.exec.ipc.wheels import wheel_file
-from swarm.home.directory import default_home
-from swarm.trees.originals import APPENDED, CLAIMED, UPDATED
-from swarm.trees.staging import why_not_saved
+from swarm.home.directory import default_home, known_home
+from swarm.results.changes import Doubt, SaveRules, Source, Turn
+from swarm.results.staging import Staged, why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
-from swarm.wire.facts import digest_of
-from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
+from swarm.wire.facts import Failure, digest_of
+from swarm.wire.messages import ENCODING_RAW, ERROR_RESULT, ERROR_TASK, INLINE_SIZE_MAX
 from swarm.workspace.findings import DIFFERENT, TOLERATED, Finding
 from swarm.workspace.folders.added import is_above
 from swarm.workspace.folders.library_files import LibraryFiles
@@ -35,7 +35,7 @@ from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS, CONFIRM, EXISTING, MISSED, RECIPES, VERSION, WRITES
 
 if TYPE_CHECKING:
-    from swarm.trees.results import ResultWriter
+    from swarm.results.saver import Saver
 
 _FROM_PEER_BYTES_MIN: Final = 256 * 1024
 """Less is not worth another connection."""
@@ -44,6 +44,7 @@ _PACKS_MAX: Final = 16
 _USEFUL_SHARE: Final = 0.25
 """Of an earlier pack's chunks that a job must need, since a node that lacks the pack fetches all of it."""
 _IN_ORDERS_BYTES_MAX: Final = 256
+_OF_NODES: Final = ("ImportError", "ModuleNotFoundError", "MemoryError")
 
 
 def for_many_tasks(data: Data) -> Data:
@@ -51,6 +52,16 @@ def for_many_tasks(data: Data) -> Data:
     if _IN_ORDERS_BYTES_MAX < data.size <= INLINE_SIZE_MAX:
         return Data(data.read().ljust(INLINE_SIZE_MAX + 1, b"\0"), ENCODING_RAW, data.name)
     return data
+
+
+class _Awaited(NamedTuple):
+    """The arguments of `SessionFiles.expect`, and the `time.time` of that."""
+
+    workspace: Workspace
+    future: object
+    sources: list[int]
+    version: Manifest | None
+    given_at: float
 
 
 @final
@@ -79,8 +90,8 @@ class SessionFiles:
         self._held_packs, self._peers, self._local_nodes = held_packs, peers, local_nodes
         self._holders: dict[bytes, tuple[str, str, int]] = {}  # node, place and size, by digest of a request
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
-        self._writers: dict[Workspace, ResultWriter] = {}
-        self._awaited: dict[tuple[str, int], tuple[Workspace, object, list[int], Manifest | None]] = {}
+        self._savers: dict[Workspace, Saver] = {}
+        self._awaited: dict[tuple[str, int], _Awaited] = {}
         self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool, int], IncomingWrites]] = {}
         self._unsaved: dict[tuple[str, int], Exception] = {}  # tasks that only the mesh takes for done
         self._is_open: dict[str, bool] = {}  # by job of this session
@@ -134,19 +145,22 @@ class SessionFiles:
 
         Its future is held, or the mesh would not tell how it has ended.
         """
-        self._awaited[job, task] = (workspace, future, sources, version)
+        self._awaited[job, task] = _Awaited(workspace, future, sources, version, time.time())
         if (held := holder.get()) is not None:
             self._holders_of_writes[job, task] = held
         self._is_open.setdefault(job, True)
 
     def on_ended(
-        self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str
+        self, job: str, task: int, attempt: int, node: str, failure: Failure | None, label: str
     ) -> Exception | None:
         """Commit the writes of a task's accepted attempt, and discard those of all others.
+
+        A call that has failed leaves its files only if its own code has raised the error.
 
         Returns:
             Why the files of a call that has returned, or of one that it depends on, are not saved.
         """
+        is_done = failure is None
         with self._merging:
             awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), {})
             held = self._holders_of_writes.pop((job, task), None)
@@ -155,14 +169,17 @@ class SessionFiles:
             # A new leader knows the node of a result, and only the number of the task's last attempt.
             own = [one for one in arrived if not one[3] and (one[0] == attempt or one[1] == node)]
             own.sort(key=lambda one: (one[1] == node, one[0] == attempt, one))
-            error = self._unsaved_among(job, awaited[2])
+            error = self._unsaved_among(job, awaited.sources)
             try:
                 if not is_done and own and own[-1][2] and arrived[own[-1]].error:
                     return arrived[own[-1]].error
                 if error is None and (fitting := [one for one in own if one[2] == is_done]):
-                    if held is None:
-                        self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}", (job, task))
-                    elif is_done and not held.is_discarded:
+                    if held is None and (failure is None or _is_own(failure)):
+                        staged, turn = arrived[fitting[-1]].whole(), Turn(job, task)
+                        doubt = self._doubt(staged, awaited.workspace, job, "" if is_done else node)
+                        source = Source(staged, label, f"{job}.{task}", turn, awaited.given_at, doubt=doubt)
+                        self._commit(awaited.workspace, source)
+                    elif held is not None and is_done and not held.is_discarded:
                         held.hold(arrived[fitting[-1]].whole())
                         del arrived[fitting[-1]]
             except Exception as raised:
@@ -189,44 +206,30 @@ class SessionFiles:
     def _unsaved_among(self, job: str, tasks: list[int]) -> Exception | None:
         return next((self._unsaved[job, one] for one in tasks if (job, one) in self._unsaved), None)
 
-    def _commit(
-        self,
-        workspace: Workspace,
-        incoming: IncomingWrites,
-        label: str,
-        key: str,
-        turn: tuple[str, int] | None = None,
-    ) -> None:
-        from swarm.trees.results import ResultWriter, Turn  # it loads SQLite
+    def _commit(self, workspace: Workspace, source: Source) -> None:
+        from swarm.results.saver import Saver  # it loads SQLite
 
-        staged = incoming.whole()
-        names, originals = [one.name for one in staged.entries()], staged.originals
-        whole = [
-            one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
-        ]
-        own = [one for one in names if not os.path.lexists(workspace.top / one)]
-        own += [one for one in whole if originals[one].is_at(workspace.top / one)]
-        if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
-            writer = ResultWriter(workspace.top, say_line, before_change=workspace.preserve)
-            earlier = self._writers.get(workspace, writer)
-            writer.begun = earlier.begun
-            writer.scratch = earlier.scratch
-            self._writers[workspace] = writer
-        workspace.has_edits |= bool(originals)
-        self._writers[workspace].commit(staged, label, key, turn=turn and Turn(*turn))
-        faults = self._writers[workspace].take_faults(self._written.get(workspace, ()))
-        for name in {*whole}.difference(own):
-            is_of_task = workspace.header.layout.own_name(name) in self._written.get(workspace, ())
-            if is_of_task and originals[name].change == UPDATED:
-                faults.append(
-                    f"{label!r} has updated {name!r} without the changes of another task; "
-                    "wait for that task first, or pass its future as an argument"
-                )
-        workspace.note_returned(own)
-        self._written.setdefault(workspace, set()).update(
-            map(workspace.header.layout.own_name, [*names, *originals])
-        )
-        refuse_faults(faults)
+        if workspace not in self._savers:
+            rules = SaveRules(before_change=workspace.preserve, reports_updates=True)
+            self._savers[workspace] = Saver(workspace.top, say_line, rules, known_home())
+        saver, staged = self._savers[workspace], source.staged
+        workspace.has_edits |= bool(staged.originals)
+        saved = saver.save([source])
+        workspace.note_returned([file.name for file in saved if not file.is_beside])
+        names = [*[entry.name for entry in staged.entries()], *staged.originals]
+        self._written.setdefault(workspace, set()).update(map(workspace.header.layout.own_name, names))
+        refuse_faults(saver.take_faults())
+
+    def _doubt(self, staged: Staged, workspace: Workspace, job: str, failed_on: str = "") -> Doubt | None:
+        """Return why the files that a call displaces are kept, given any node on which it has failed."""
+        from swarm.results.doubts import standing_doubt
+
+        if failed_on and not self._is_local(failed_on):  # any error may come from a difference of that node
+            return Doubt(f"has failed on {failed_on}", workspace.root, job)
+        return standing_doubt(staged.doubts, workspace.root, job)
+
+    def _is_local(self, node: str) -> bool:
+        return any([peer.name == node and peer.node in self._local_nodes() for peer in self._peers()])
 
     def _take_writes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
@@ -247,12 +250,13 @@ class SessionFiles:
                 raise incoming.error
             # No completion follows the call of an actor, nor a task that another task has submitted.
             if offset + len(piece) >= size and (call or job not in self._is_open):
-                with self._merging, incoming.staged:
+                with self._merging, incoming.staged.area:
                     arrived.pop(run, None)
                     if not arrived:
                         self._arrived.pop(key, None)
                     if self._workspace_for(key, run) is not None:
-                        self._commit(workspace, incoming, job, f"{key}{run}")
+                        doubt = self._doubt(staged := incoming.whole(), workspace, job)
+                        self._commit(workspace, Source(staged, job, f"{key}{run}", doubt=doubt))
                         self._merged_last[key] = run
         except (OSError, ValueError) as error:
             raise StorageError(why_not_saved(error)) from None
@@ -269,7 +273,7 @@ class SessionFiles:
             if not (self._is_open[job] or call):
                 raise ConfigError("the program that submitted the task no longer waits for it")
             # One that is not awaited has ended elsewhere, or its result was lost and is made again.
-            return self._awaited[key][0] if key in self._awaited else None
+            return self._awaited[key].workspace if key in self._awaited else None
         by_root = {one.root: one for one in list(self._packs) if one.is_in_place}
         if len(by_root) != 1:
             raise ConfigError(
@@ -283,7 +287,7 @@ class SessionFiles:
         if (awaited := self._awaited.get((job, task))) is None:  # its result was lost, and is made again
             changed = [one for one in list(self._written) if one.header.inode == inode]
             return Manifest(changed[-1].header, changed[-1].refresh(), {}).packed() if changed else b""
-        workspace, _, sources, version = awaited
+        workspace, sources, version = awaited.workspace, awaited.sources, awaited.version
         with self._merging:
             # Their files came before their results, of which the node may have heard first.
             self._merging.wait_for(lambda: not any([(job, one) in self._arrived for one in sources]))
@@ -351,11 +355,18 @@ class SessionFiles:
                 digest: max([one.chunk(digest) for one in sources], default=b"")
                 for digest in split_digests(digests)
             }
-            is_far = not any([one.name == node and one.node in self._local_nodes() for one in self._peers()])
+            is_far = not self._is_local(node)
             records = b"".join([record_of(digest, one, is_far) for digest, one in chunks.items() if one])
             if is_far and len(records) >= _FROM_PEER_BYTES_MIN:
                 self._holders[key] = (node, place, len(records))
         return pack(records)
+
+
+def _is_own(failure: Failure) -> bool:
+    """Return whether the code of a call has ended it, and not its node."""
+    has_raised = failure.kind == ERROR_TASK and bool(failure.traceback or failure.status)
+    is_of_node = failure.spares_node() or failure.type_name in _OF_NODES
+    return (has_raised or failure.kind == ERROR_RESULT) and not is_of_node
 
 
 def _verdict(finding: Finding, project: Path) -> int:

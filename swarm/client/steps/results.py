@@ -1,15 +1,10 @@
-"""The files of a graph's finished steps, as one change to the folder that was submitted."""
+"""Fetches the layers and the records of a graph's finished steps."""
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import itertools
-import os
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import replace
-from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
@@ -18,14 +13,11 @@ from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.results import Listing, Result
 from swarm.client.management.task_records import without_origin
 from swarm.core.errors import StorageError
-from swarm.core.ids import DIGEST_SIZE
-from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original
-from swarm.wire.messages import ENCODING_DIRECTORY, INLINE_SIZE_MAX
+from swarm.wire.messages import INLINE_SIZE_MAX
 from swarm.wire.stacks import freed_size
-from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
-from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.layers import FILE, LINK, REMOVED, Change
 from swarm.workspace.steps.records import StepRecord, from_behind_task_record, step_records_untrusted
 
 if TYPE_CHECKING:
@@ -147,48 +139,6 @@ class StepResults:
         last = layers.combined(itertools.chain(*self.changes(steps))) if found else {}
         return sorted({name for order, name in found if name not in last or last[name][0].order <= order})
 
-    def archives(
-        self, steps: list[Result], root: Path, names: set[str], submitted_at: float
-    ) -> Iterator[Result]:
-        """Yield what is to be saved in a folder, as the results of a map's tasks.
-
-        One has the last version of each file. Appends stay with their tasks, so each is saved only once.
-        All but the `names` are left out. The job was submitted at a `time.time`.
-        """
-        changes = [[change for change in some if change.name in names] for some in self.changes(steps)]
-        every = [change for some in changes for change in some]
-        runs = {run.order: run for one in steps for run in self.records(one)}
-        histories, last = layers.histories(every), layers.combined(every)
-        files, originals, doubts = {}, {}, dict[str, str]()
-        for name, parts in last.items():
-            is_dated = parts[0].kind == NOTE and parts[0].mtime_ns
-            if is_dated and (name[:-1] not in last or layers.kind_of(last[name[:-1]]) == FOLDER):
-                files[name] = parts
-            if parts[0].kind in (*TAILS, NOTE):
-                continue
-            at = saved_position(histories[name], root / name)
-            is_saved = at == len(histories[name]) - 1 and layers.kind_of(parts) != FOLDER
-            if is_saved and all([runs[one.order].is_reused for one in parts]):
-                continue  # it keeps its time
-            files[name] = parts
-            # What a reused step has found at a name is outdated. It replaces what this job was given.
-            is_given = runs[parts[0].order].is_reused and _is_older(root / name, submitted_at)
-            if original := _original_of(parts, root / name, at >= 0 or is_given):
-                originals[name] = original
-                doubts.update(
-                    [pair for one in histories[name] if at < 0 for pair in runs[one.order].doubts.items()]
-                )
-        if files:
-            named = next(
-                (one for one in steps if doubts and any(run.doubts for run in self.records(one))), None
-            )
-            yield _archive(named or replace(steps[0], name="graph"), files, originals, doubts)
-        for step, some in zip(steps, changes, strict=True):
-            if tails := layers.combined(
-                [one for one in some if one.kind == TAIL and last[one.name][0].kind in TAILS]
-            ):
-                yield _archive(step, tails, dict.fromkeys(tails, Original(b"", 0, APPENDED)), {})
-
 
 def _placed(record: StepRecord, task: int, name: str, is_reused: bool) -> StepRecord:
     if not record.is_stacked:
@@ -199,51 +149,3 @@ def _placed(record: StepRecord, task: int, name: str, is_reused: bool) -> StepRe
         name=record.name or name,
         is_reused=record.is_reused or is_reused,
     )
-
-
-def _archive(
-    step: Result, files: dict[str, list[Change]], originals: dict[str, Original], doubts: dict[str, str]
-) -> Result:
-    pieces = functools.partial(layers.as_archive, files, originals, doubts)
-    return replace(step, encoding=ENCODING_DIRECTORY, data=None, pieces=pieces)
-
-
-def _is_older(path: Path, time_s: float) -> bool:
-    return path.is_file() and max(path.lstat().st_mtime, path.lstat().st_ctime) < time_s
-
-
-def _original_of(parts: list[Change], path: Path, is_own: bool) -> Original | None:
-    """Return what some changes may replace: the submitted file, or an earlier version of their own."""
-    present = LINK if path.is_symlink() else FOLDER if path.is_dir() else FILE
-    kind = layers.kind_of(parts)
-    if kind == present == FOLDER:
-        return NEW_MODE if parts[-1].is_new_mode else None
-    if not os.path.lexists(path) or not (is_own or parts[0].original):
-        return None
-    change = REPLACED if kind == present == FILE else DELETED
-    if is_own and present == FILE:
-        return Original(digest_at(path), path.stat().st_size, change, path.stat().st_mtime_ns)
-    digest, size, mtime_ns = parts[0].original or (b"", 0, 0)
-    return Original(digest, size, change, mtime_ns)
-
-
-def saved_position(history: list[Change], path: Path) -> int:
-    """Return the last of a name's changes after which it was as a path is now, -1 if there is none."""
-    found, present, content = -1, -1 if os.path.lexists(path) else REMOVED, b""
-    with contextlib.suppress(OSError):
-        if path.is_symlink():
-            present, content = LINK, layers.digest_of_pieces([os.fsencode(path.readlink())])
-        elif path.is_dir() or path.is_file():
-            present, content = (FOLDER, b"") if path.is_dir() else (FILE, digest_at(path))
-    has_tails = present == FILE and any([one.kind in TAILS for one in history])
-    digest = blake2b(digest_size=DIGEST_SIZE)
-    for at, one in enumerate(history):
-        digest = digest if one.kind in TAILS else blake2b(digest_size=DIGEST_SIZE)
-        for piece in one.pieces() if has_tails else ():
-            digest.update(piece)
-        if layers.kind_of([one]) == present and content in (
-            b"",
-            digest.digest() if one.kind in TAILS else one.digest,
-        ):
-            found = at
-    return found

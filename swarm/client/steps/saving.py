@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
+import math
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, final
@@ -12,14 +14,14 @@ from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say_line
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.control import report_fault
-from swarm.client.management.kept_originals import KeptOriginals
+from swarm.client.management.destinations import scope_of
 from swarm.client.management.misses import misses_of
 from swarm.client.management.queries import ASK_TIMEOUT_S
-from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.specs.allowed_misses import allows_missing, may_miss
+from swarm.client.steps.graph_changes import GraphFolder, save_steps
 from swarm.client.steps.results import LayerFreed, StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
@@ -30,17 +32,16 @@ from swarm.exec.ipc.variables import (
     UNCHECKED_VARIABLE,
 )
 from swarm.exec.runtime.current import current
-from swarm.home.directory import Home, default_home
-from swarm.trees.layout import from_result_name
+from swarm.home.directory import known_home
+from swarm.results.changes import Place, SaveRules, Source
+from swarm.results.layers import save_in_copy
+from swarm.results.saver import Saver
 from swarm.trees.originals import UNRELOCATED
-from swarm.trees.results import ResultWriter
-from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import missing_edges, names_from_outside, why_unverified
 from swarm.workspace.steps.layers import TAIL
-from swarm.workspace.steps.unpacking import apply_changes
 from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ class FileSaver:
         self._results = StepResults(self._mesh)
         self._submitted_at = cast("float", job.meta.get("submitted_at", 0.0))
         self._faults: list[str] = []
-        self._saved_tasks: set[int] = set()
+        self._saved_tasks: set[str] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
 
     def save(self, state: str) -> SwarmError | None:
@@ -146,37 +147,41 @@ class FileSaver:
         return [outputs[-1] for outputs in listing if outputs[-1].step]
 
     def _save_new(self, steps: list[Result]) -> None:
-        new = [step for step in steps if step.task not in self._saved_tasks]
-        files = layers.combined(itertools.chain(*self._results.changes(new)))
+        new = [step for step in steps if step.save_key not in self._saved_tasks]
+        if any([step.size for step in new]):
+            if isinstance(self._folder, Path):
+                self._save_in_copy(new)
+            else:
+                self._save_in_workspace(self._folder, steps)
+            self._faults += self._saver.take_faults()
+        self._saved_tasks.update([step.save_key for step in new])
+
+    @functools.cached_property
+    def _saver(self) -> Saver:
         if isinstance(self._folder, Path):
-            for name in sorted(files):
-                first = files[name][0]
-                if first.kind == TAIL or self._saved.get(name, (0, 0)) <= first.order:
-                    self._faults += apply_changes(self._root / name, files[name])
-        else:
-            self._commit(self._folder, steps, set(files))
-        self._saved_tasks.update([step.task for step in new])
+            return Saver(self._root, say_line, SaveRules(Place.COPY))
+        rules = SaveRules(before_change=self._folder.preserve)
+        return Saver(self._folder.top, say_line, rules, known_home(), scope_of(self._job, self._root))
+
+    def _save_in_copy(self, new: list[Result]) -> None:
+        files = layers.combined(itertools.chain(*self._results.changes(new)))
+        current = {
+            name: parts
+            for name, parts in files.items()
+            if parts[0].kind == TAIL or self._saved.get(name, (0, 0)) <= parts[0].order
+        }
+        save_in_copy(self._saver, current, lambda staged: Source(staged, "graph", new[0].save_key))
         for name, parts in files.items():
             self._saved[name] = max(parts[-1].order, self._saved.get(name, (0, 0)))
 
-    def _commit(self, workspace: Workspace, steps: list[Result], names: set[str]) -> None:
-        """Save some names among the user's own files."""
-        root = workspace.root
-        top = workspace.top
+    def _save_in_workspace(self, workspace: Workspace, steps: list[Result]) -> None:
         layout = workspace.header.layout
-
-        def from_top(name: str) -> str:
-            return layout.tree_name(from_result_name(name)) if layout.top else name
-
-        writer = ResultWriter(top, say_line, Home(default_home()).saved, before_change=workspace.preserve)
-        for archive in self._results.archives(steps, root, names, self._submitted_at) if names else ():
-            with Staged(top) as staged:
-                stage_result(archive, "", staged, rename=from_top)
-                new = [entry.name for entry in staged.entries() if not os.path.lexists(top / entry.name)]
-                keep = KeptOriginals(root, say_line).keeper(archive, staged.doubts)
-                writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
-                workspace.note_returned(new)
-        self._faults += writer.take_faults(set(map(layout.tree_name, workspace.returned)))
+        rename = layout.tree_name if layout.top else layout.result_name
+        folder = GraphFolder(
+            self._saver, self._root, rename, self._submitted_at, self._submitted_at or math.inf
+        )
+        saved = save_steps(folder, self._results, steps, self._saved_tasks)
+        workspace.note_returned([file.name for file in saved if file.is_new and not file.is_beside])
 
     def _late_error(self, listing: Listing, steps: list[Result]) -> SwarmError | None:
         if stored := self._results.unrelocated(steps):

@@ -16,7 +16,7 @@ from swarm.trees.descriptors import Inode, inode_of
 def open_in_children(paths: list[Path]) -> set[Inode]:
     """Return files that they have open, with all such among some paths; OSError if that cannot be told."""
     if IS_WINDOWS:
-        return {inode_of(path.stat()) for path in paths if _is_in_use(path)}
+        return {inode_of(path.stat()) for path in paths if is_locked_by_windows(path)}
     if not (PROC / "self/fd").is_dir():
         return set(dict(open_in_group("-p", f"^{os.getpid()}")))
     found: set[Inode] = set()
@@ -28,7 +28,8 @@ def open_in_children(paths: list[Path]) -> set[Inode]:
     return found
 
 
-def _is_in_use(path: Path) -> bool:
+def is_locked_by_windows(path: Path) -> bool:
+    """Return whether any process has a file open there."""
     try:
         path.rename(path)  # Windows refuses that while any process has it open
     except PermissionError:
@@ -37,11 +38,16 @@ def _is_in_use(path: Path) -> bool:
 
 
 def open_in_group(*options: str) -> Iterator[tuple[Inode, dict[str, str]]]:
-    """Yield the files of this process group and their fields, by `lsof`: macOS has that, and no /proc.
+    """Do :func:`listed_by_lsof` for this process group."""
+    return listed_by_lsof("-g", str(os.getpgrp()), *options)
+
+
+def listed_by_lsof(*options: str) -> Iterator[tuple[Inode, dict[str, str]]]:
+    """Yield the open files that some options select, with their fields: macOS has `lsof`, and no /proc.
 
     It takes a while, and raises OSError.
     """
-    command = ["lsof", "-nPw", "-g", str(os.getpgrp()), *options, "-F", "faGDi"]
+    command = ["lsof", "-nPw", *options, "-F", "faGDi"]
     variables = {"PATH": os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])}
     text = subprocess.run(command, capture_output=True, text=True, check=False, env=variables).stdout
     for lines in text.split("\nf"):  # that field begins each file

@@ -18,13 +18,14 @@ from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
 from swarm.formats.file_names import LocalNames, mode_for_nodes
+from swarm.trees.changes import nanoseconds
 from swarm.trees.descriptors import reading
 from swarm.trees.walk import Entry, walk
 
 if TYPE_CHECKING:
     import tarfile
 
-    from swarm.trees.staging import Staged
+    from swarm.results.staging import Staged
 
 
 def pack_directory(
@@ -165,6 +166,7 @@ def stage_directory(
             staged.originals = {new: one for name, one in originals.items() if (new := rename(name)) != "."}
         name = rename(posixpath.normpath(posixpath.join(top, member.name)))
         mode = stat.S_IFREG | 0o600 | member.mode & 0o777
+        mtime_ns = nanoseconds(member.mtime)
         if name == ".":
             continue
         if member.issym():
@@ -173,11 +175,12 @@ def stage_directory(
             first = posixpath.normpath(posixpath.join(top, member.linkname))
             if not (found := [one for one in staged.entries() if one.name == first and one.is_file]):
                 raise ValueError(f"the link {member.name!r} leads out of the directory")
-            staged.add(name, mode, [found[0].path.read_bytes()], member.mtime)
+            with found[0].path.open("rb") as earlier:
+                staged.add(name, mode, iter(functools.partial(earlier.read, 1 << 20), b""), mtime_ns)
         elif file is None:
-            staged.add(name, stat.S_IFDIR | member.mode & 0o777, mtime=member.mtime)
+            staged.add(name, stat.S_IFDIR | member.mode & 0o777, mtime_ns=mtime_ns)
         else:
-            staged.add(name, mode, iter(functools.partial(file.read, 1 << 20), b""), member.mtime)
+            staged.add(name, mode, iter(functools.partial(file.read, 1 << 20), b""), mtime_ns)
 
 
 def open_files(source: IO[bytes]) -> Iterator[tuple[str, IO[bytes]]]:

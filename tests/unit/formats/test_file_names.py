@@ -12,6 +12,7 @@ from swarm.client.management.results import CREATED, STDOUT, Result
 from swarm.formats import file_names
 from swarm.formats.file_names import LocalNames
 from swarm.localfiles.access import Access
+from swarm.results.changes import SaveRules
 from swarm.serialization.folders.archives import packed_files, unpack_files
 from swarm.serialization.folders.directories import pack_directory, unpack_directory, write_mapping
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
@@ -53,9 +54,10 @@ def test_saved_results_stay_apart_and_saving_again_adds_nothing(tmp_path, disk, 
     assert not {"a:b", "a?b", "nul.txt", "x."} & {path.name for path in disk.rglob("*")}
 
 
-def test_a_tree_keeps_an_input_whose_result_differs_in_case(tmp_path, disk):
+def test_a_tree_keeps_an_input_whose_result_differs_in_case(tmp_path, disk, monkeypatch):
     (disk / "photo.JPG").write_text("original")
-    ResultTree(disk, (), float("inf")).save(created(tmp_path, [*NAMES, "photo.jpg"]))
+    monkeypatch.setenv("SWARM_HOME", str(tmp_path / "home"))
+    ResultTree(disk, (), b"j", float("inf"), SaveRules()).save([created(tmp_path, [*NAMES, "photo.jpg"])])
     assert contents(disk) == sorted([*NAMES, "photo.jpg", "original"])
 
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from swarm.adapter.returned_files import save_files, written_files
 from swarm.exec.runtime.calls.outside_writes import written_at
 from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, install
 from swarm.trees.changes import Snapshot, version_at
-from swarm.trees.returned import save_files, written_files
 
 
 def fill(folder, **texts):

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from swarm.client.specs.source_files import SourceFile
+from swarm.results.appending import append
 from swarm.trees.descriptors import inode_of, open_descriptors, open_inodes, read_bytes
-from swarm.trees.writer import append_once, is_equal
+from swarm.trees.writer import is_equal
 from swarm.workspace.project import Workspace
 
 TRY_LOCK = "import fcntl; fcntl.lockf(open('held', 'a'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
@@ -34,7 +35,7 @@ USES = {
     "on demand": on_demand,
     "input": lambda: SourceFile.at(Path("held")).read(),
     "compared": lambda: is_equal(Path("other"), Path("held")),
-    "appended": lambda: append_once(Path("other"), 0, Path("held"), tuple),
+    "appended": lambda: append("other", 0, "held"),
 }
 
 

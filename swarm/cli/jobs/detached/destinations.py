@@ -63,6 +63,7 @@ def restore_destination(row: dict[str, Any], delivery: Delivery) -> None:
         return
     delivery.save = None if recorded.save is None else Path(recorded.save)
     delivery.output = None if recorded.output is None else Path(recorded.output)
+    delivery.is_resumed = any([place.exists() for place in (delivery.save, delivery.output) if place])
     delivery.is_tree |= recorded.is_tree
     delivery.is_quiet = recorded.is_quiet
     delivery.origins = tuple(recorded.origins)

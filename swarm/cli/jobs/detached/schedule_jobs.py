@@ -15,7 +15,7 @@ from swarm.home.directory import Home
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
-    from swarm.trees.save_log import SaveLog
+    from swarm.results.save_log import SaveLog
 
 SUBMITS: Final = "submits"
 """Marks the metadata of such a schedule."""
@@ -40,7 +40,7 @@ def time_of_run(job_name: str) -> float:
 
 
 def _saved_runs() -> SaveLog:
-    from swarm.trees.save_log import SaveLog  # it loads SQLite
+    from swarm.results.save_log import SaveLog  # it loads SQLite
 
     return SaveLog(Home().saved)
 

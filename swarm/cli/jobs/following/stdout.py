@@ -23,11 +23,10 @@ from swarm.cli.jobs.following.terminal import Terminal
 from swarm.cli.shared import complain
 from swarm.cli.text import common_length
 from swarm.client.management.queries import PAST_ALL_TASKS, asker, task_rows
-from swarm.client.management.result_files import writing_into
+from swarm.client.management.result_files import ResultFolder, writing_into
 from swarm.client.management.results import Result, list_results, open_snapshot
 from swarm.core.errors import SwarmError
 from swarm.core.ids import short
-from swarm.trees.writer import TreeWriter
 from swarm.wire.live import STDOUT_CUT
 
 if TYPE_CHECKING:
@@ -126,8 +125,7 @@ class ScriptOutput:
         if not self._void_bytes:
             return
         name, written_bytes = f"swarm-{short(self._job)}-stdout", self._size + self._void_bytes
-        with writing_into(folder, "--save"):
-            TreeWriter(folder).overwrite(name, self._pieces())
+        ResultFolder(folder).save_files([(name, self._pieces())])
         # A file that nobody else has written to can be made right.
         if is_mended := self._began_at >= 0 and _end_of_stdout() == self._began_at + written_bytes:
             sys.stdout.buffer.truncate(sys.stdout.buffer.seek(self._began_at))

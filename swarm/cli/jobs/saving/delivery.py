@@ -7,34 +7,37 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from swarm.cli.jobs.following.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.jobs.following.terminal import write_stream
 from swarm.cli.jobs.saving.result_text import shown, shown_pieces
-from swarm.cli.jobs.saving.result_tree import ResultTree
 from swarm.cli.shared import complain
+from swarm.client.errors import Refused
 from swarm.client.management.control import report_fault
+from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import ASK_TIMEOUT_S
-from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
+from swarm.client.management.result_files import ResultFolder, flat_file, writing_into
 from swarm.client.management.results import (
     CREATED,
-    FILE,
     STDOUT,
     VALUE,
     Listing,
     Result,
+    has_files,
     list_results,
     report_fetched,
 )
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
+from swarm.results.changes import SaveRules
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.walk import listed as listed_names
 
 if TYPE_CHECKING:
+    from swarm.cli.jobs.saving.result_tree import ResultTree
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
     from swarm.client.steps.results import StepResults
@@ -47,6 +50,9 @@ STEPS_PAUSE_S: Final = 2.0
 """Between the listings of a graph, whose files nobody sees before its end."""
 AHEAD_COUNT: Final = 6
 AHEAD_BYTES_MAX: Final = 4 * 1024 * 1024
+BATCH_TASKS_MAX: Final = 500
+BATCH_BYTES_MAX: Final = 8 * 1024 * 1024
+"""Tasks are saved in batches, since each transaction waits for the disk a few times."""
 
 
 @dataclass(eq=False, repr=False)
@@ -60,9 +66,11 @@ class Delivery:
         submitted: index -> the key and the output names of the tasks that this command submitted.
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
-        before_change, mtime, run_times: as for `ResultTree`.
+        before_change, run_times: as in `SaveRules`.
+        mtime: as for `ResultTree`.
         origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
+        is_resumed: the place is that of the job's submission, so what is saved there is not saved again.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
         printed: indexes of the tasks whose standard output is printed already.
         on_saved: is given the results of each task once :meth:`keep_up` has dealt with its files.
@@ -80,9 +88,10 @@ class Delivery:
     default: Path | None = None
     before_change: Callable[[Path], object] = lambda _path: None
     mtime: float = 0
-    run_times: Container[float] = ()
+    run_times: Collection[float] = ()
     origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
+    is_resumed: bool = False
     task_names: Mapping[int, str] = field(default_factory=dict)
     printed: Container[int] = ()
     on_saved: Callable[[list[Result]], None] = lambda _results: None
@@ -93,10 +102,10 @@ class Delivery:
     is_unverified: bool = False
     _steps: StepResults | None = None
     _unrelocated: Collection[str] = ()
-    _faults: dict[str, str] = field(default_factory=dict)
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
     _tree: ResultTree | None = None
+    _first_job: bytes = b""
     _done_count: int = 0
     _look_at: float = field(default_factory=lambda: time.monotonic() + PAUSE_MIN_S)
 
@@ -129,11 +138,16 @@ class Delivery:
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 self._step_results(opened).fetch_ahead(steps)  # they are saved once their edges are checked
                 self.deliver_steps(opened, tasks if is_last else (), tasks)
-            for listed in self._fetched_ahead(opened, tasks) if self.save or self.output else ():
+            for batch in _in_batches(self._fetched_ahead(opened, tasks)) if self.save or self.output else ():
                 # Until its job ends, a snapshot may give way to that of another attempt.
-                if self._is_to_save(listed) and (is_last or not listed[0].pieces):
-                    self._save([result.fetched(opened, is_lazy=True) for result in listed])
-                self.on_saved(listed)
+                due = [
+                    listed
+                    for listed in batch
+                    if self._is_to_save(listed) and (is_last or not listed[0].pieces)
+                ]
+                self._save([[result.fetched(opened, is_lazy=True) for result in listed] for listed in due])
+                for listed in batch:
+                    self.on_saved(listed)
             if is_awaited and all([self._is_delivered(result) for listed in tasks for result in listed]):
                 opened.call("saved", {"job": job.job, "tasks": done}, ASK_TIMEOUT_S)
         self._look_at = time.monotonic() + pause_s
@@ -145,10 +159,40 @@ class Delivery:
         is_saved = result.order in self._saved and not (self.is_tree and result.role == STDOUT)
         return is_saved or (result.data is not None and not result.pieces)
 
-    def expect(self, tasks: Iterable[list[Result]]) -> None:
-        """Choose the default folder if these tasks have created files that have no other place."""
-        if any(map(_has_files, tasks)):
+    def expect(self, tasks: Listing) -> None:
+        """Take the results so far: choose the default folder if need be, and find those that are saved.
+
+        Raises:
+            StorageError: an interrupted save cannot be completed.
+        """
+        first = next((result for results in tasks for result in results if has_files([result])), None)
+        if first is not None and any(map(_has_files, tasks)):
             self._use_default()
+        if self._first_job or (first is None and not self.is_resumed):
+            return
+        jobs = [job for job, _ in tasks.jobs()]
+        self._first_job = jobs[-1]
+        finished = {job for job in jobs if (place := destination_of(short(job))) and place.is_saved}
+        tree = self._tree_for(first) if first and self.save and self.is_tree else None
+        for listed in tasks if finished or (tree and tree.has_saved()) else ():
+            is_saved = (tree is not None and tree.has_saved(listed[-1])) or listed[-1].job in finished
+            if is_saved and self.is_resumed:
+                self._saved.add(listed[0].order)
+
+    def _tree_for(self, result: Result) -> ResultTree:
+        from swarm.cli.jobs.saving.result_tree import ResultTree  # it loads SQLite
+
+        assert self.save is not None, "the files have a place"
+        if self._tree is None:
+            origins = self.origins or result.origins
+            # A graph's folder may have files of an earlier try. Edits there are known by their versions.
+            keep_after = math.inf if result.step and self._saves_in_place(result) else self.submitted_at
+            rules = SaveRules(
+                keep_after=keep_after, before_change=self.before_change, run_times=self.run_times
+            )
+            job = self._first_job or result.job
+            self._tree = ResultTree(self.save, origins, job, self.submitted_at, rules, self.mtime)
+        return self._tree
 
     def _step_results(self, opened: Mesh) -> StepResults:
         from swarm.client.steps.results import StepResults
@@ -160,7 +204,6 @@ class Delivery:
         """Save the files of some steps, unless the `whole` graph lacks an edge; raises SwarmError."""
         if not (steps := _steps_among(tasks)):
             return
-        from swarm.client.management.destinations import destination_of
         from swarm.workspace.steps.edges import missing_edges, why_unverified
 
         results = self._step_results(opened)
@@ -175,17 +218,13 @@ class Delivery:
             self.is_unverified = True
             complain(f"{why}; if the edges are complete, submit the workflow with --unchecked")
         if self.save is not None and self.is_tree and not self.missing_edges:
-            origins = self.origins or steps[0].origins
-            # Its own folder may have files of an earlier try, and edits there are known by their versions.
-            is_own = str(self.save.resolve()) in origins
-            tree = ResultTree(self.save, math.inf if is_own else self.submitted_at)
-            names = {change.name for some in results.changes(steps) for change in some}
             recorded = destination_of(short(steps[0].job))  # `swarm results --save` takes the present
             submitted_at = min(self.submitted_at, recorded.submitted_at) if recorded else 0.0
-            for archive in results.archives(steps, self.save, names, submitted_at):
-                tree.save(replace(archive, origins=origins))
+            skipped = {step.save_key for step in steps if step.order in self._saved}
+            if any([step.size for step in steps]):
+                self._tree_for(steps[0]).save_steps(results, steps, skipped, submitted_at)
+            self._saved.update([step.order for step in steps])
             self._unrelocated = results.unrelocated(steps)
-            self._faults |= tree.faults
 
     def report_unrelocated(self) -> list[str]:
         """Name the files that work only on a node, and return them."""
@@ -201,7 +240,7 @@ class Delivery:
         """Name the saved files that a local run would have left otherwise, and return them."""
         from swarm.client.specs.allowed_misses import allows_missing
 
-        faults = {} if allows_missing() else self._faults | (self._tree.faults if self._tree else {})
+        faults = {} if allows_missing() or self._tree is None else self._tree.faults
         for fault in list(faults.values())[:1]:
             complain(f"{fault}; --allow-missing accepts the results as they are")
         return sorted(faults)
@@ -212,27 +251,46 @@ class Delivery:
         Raises:
             SwarmError: a directory cannot be written, or no node answers any more.
         """
-        from swarm.client.errors import Refused
-
-        for results in self._fetched_ahead(opened, tasks):
+        for batch in _in_batches(self._fetched_ahead(opened, tasks)):
+            fetched = []
+            for listed in batch:
+                with self._reporting_loss(listed):
+                    fetched.append(self._fetched(opened, listed))
             try:
-                self._deliver_task(opened, results)
-            except Refused as error:
-                self.lost += 1
-                complain(f"cannot fetch the results of task {results[0].name!r}: {error}")
+                self._save(list(filter(self._is_to_save, fetched)))
+            except Refused:  # a snapshot is fetched while it is saved
+                for results in filter(self._is_to_save, fetched):
+                    with self._reporting_loss(results):
+                        self._save([results])
+            for results in fetched:
+                if not self._is_to_save(results):
+                    with self._reporting_loss(results):
+                        self._show(opened, results)
 
-    def _deliver_task(self, opened: Mesh, listed: list[Result]) -> None:
-        is_saved = self.save is not None or self.output is not None
-        is_printed = not (self.as_json or self.is_quiet or listed[0].order in self.printed)
-        is_to_save = self._is_to_save(listed)
-        results = [
+    @contextlib.contextmanager
+    def _reporting_loss(self, results: list[Result]) -> Iterator[None]:
+        try:
+            yield
+        except Refused as error:
+            self.lost += 1
+            complain(f"cannot fetch the results of task {results[0].name!r}: {error}")
+
+    def _is_printed(self, results: list[Result]) -> bool:
+        return not (self.as_json or self.is_quiet or results[0].order in self.printed)
+
+    def _fetched(self, opened: Mesh, listed: list[Result]) -> list[Result]:
+        """Return the results of a task with the bytes that are needed."""
+        is_printed, is_whole = self._is_printed(listed), self._is_to_save(listed) or self.as_json
+        return [
             result.fetched(opened, is_lazy=not self.as_json)
-            if is_to_save or self.as_json or (is_printed and result.role in (STDOUT, VALUE))
+            if is_whole or (is_printed and result.role in (STDOUT, VALUE))
             else result
             for result in listed
         ]
-        if is_to_save:
-            self._save(results)
+
+    def _show(self, opened: Mesh, results: list[Result]) -> None:
+        is_saved = self.save is not None or self.output is not None
+        is_printed = self._is_printed(results)
         if self.as_json:
             self.values.append([(result, result.value()) for result in results])
         try:
@@ -298,25 +356,24 @@ class Delivery:
         is_step = self.is_tree and results[-1].step  # those are saved together
         return bool(self.save or self.output) and not is_step and results[0].order not in self._saved
 
-    def _save(self, results: list[Result]) -> None:
-        rest = results
+    def _save(self, tasks: list[list[Result]]) -> None:
+        rest = tasks
         if self.save is not None and self.is_tree:
-            for result in rest:
-                if result.role == FILE or (result.role == CREATED and result.size):
-                    self._tree = self._tree or ResultTree(
-                        self.save, self.submitted_at, self.before_change, self.mtime, self.run_times
-                    )
-                    self._tree.save(replace(result, origins=self.origins or result.origins))
-            rest = [result for result in rest if result.role == VALUE and not self._saves_in_place(result)]
-        if self.save is not None and rest:
+            if files := [own for results in tasks if (own := [one for one in results if has_files([one])])]:
+                self._tree_for(files[0][0]).save(*files)
+            rest = [
+                [one for one in results if one.role == VALUE and not self._saves_in_place(one)]
+                for results in tasks
+            ]
+        if self.save is not None and any(rest):
             if self._folder is None:
                 self._folder = ResultFolder(self.save, complain)
                 self._folder.reserve(self.task_names)
-            self._folder.save(rest)
-        if self.output is not None:
-            for result in results:
-                save_flat(result, self._flat_name(result), self.output)
-        self._saved.add(results[0].order)
+            self._folder.save(*filter(None, rest))
+        if self.output is not None and tasks:
+            flat = (flat_file(result, self._flat_name(result)) for results in tasks for result in results)
+            ResultFolder(self.output, complain, "-o").save_files(flat)
+        self._saved.update([results[0].order for results in tasks])
 
     def _saves_in_place(self, result: Result) -> bool:
         """Return whether `save` is the job's own folder, which gets only files that tasks have written."""
@@ -363,6 +420,19 @@ class Delivery:
 def default_folder(job: bytes) -> Path:
     """Return where the files of a job go without ``--save``."""
     return Path(f"swarm-{short(job)}")
+
+
+def _in_batches(tasks: Iterable[list[Result]]) -> Iterator[list[list[Result]]]:
+    batch: list[list[Result]] = []
+    size = 0
+    for results in tasks:
+        batch.append(results)
+        size += sum([result.size for result in results])
+        if len(batch) >= BATCH_TASKS_MAX or size >= BATCH_BYTES_MAX:
+            yield batch
+            batch, size = [], 0
+    if batch:
+        yield batch
 
 
 def _has_files(results: list[Result]) -> bool:

@@ -2,116 +2,136 @@
 
 from __future__ import annotations
 
-import functools
+import dataclasses
 import os
-from collections.abc import Callable, Container
+from collections.abc import Container
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.shared import complain
+from swarm.client.management.destinations import scope_of
 from swarm.client.management.result_files import file_name, output_path, stage_result, writing_into
 from swarm.client.management.results import CREATED, Result
+from swarm.core.ids import short
+from swarm.home.directory import Home
+from swarm.results.changes import Place, SaveRules, Source, Turn
+from swarm.results.doubts import standing_doubt
+from swarm.results.saver import Saver
+from swarm.results.staging import Staged
 from swarm.trees.changes import version_at
-from swarm.trees.layout import PARENT, from_result_name, is_within
-from swarm.trees.staging import Staged
+from swarm.trees.layout import PARENT, Layout, from_result_name, is_within
 
 if TYPE_CHECKING:
-    from swarm.trees.results import Turn
+    from swarm.client.steps.results import StepResults
 
 
 @final
 class ResultTree:
-    """Saves each file under its path in its task's folder.
-
-    Where the user's own files are, the rules of `ResultWriter` apply. Any other directory is one for results,
-    whose files are replaced unless they have changed since the job was submitted.
+    """Saves each file under its path in its task's folder; its methods raise StorageError if they cannot.
 
     Args:
-        root: the directory that stands for the folders of all tasks.
-        submitted_at: when the job was, as `time.time`.
-        before_change, run_times: as for `ResultWriter`.
+        root: the directory that stands for the folders of all tasks. Unless it has the user's own files,
+            it is a `Place.RESULTS`.
+        origins: as for `Result`.
+        job: the first job of those whose results it gets.
+        submitted_at: when that was, as `time.time`.
+        rules: those of the saver, apart from the place.
         mtime: as for `Staged`; only the run of a schedule has one.
 
     Attributes:
         unrelocated: the files that work only on a node.
-        faults: as in `ResultWriter`.
     """
 
     def __init__(
         self,
         root: Path,
+        origins: tuple[str, ...],
+        job: bytes,
         submitted_at: float,
-        before_change: Callable[[Path], object] = lambda _path: None,
+        rules: SaveRules,
         mtime: float = 0,
-        run_times: Container[float] = (),
     ) -> None:
-        from swarm.client.management.kept_originals import KeptOriginals
-        from swarm.home.directory import Home
-        from swarm.trees.results import ResultWriter
-
         self.unrelocated: Final[set[str]] = set()
-        self.faults: Final[dict[str, str]] = {}
         self._root = root
+        self._submitted_at = submitted_at
         self._mtime = mtime
-        self._originals = KeptOriginals(root, complain)
-        log = Home().saved
-        # The logs of a schedule grow on its node from an empty or older version.
-        self._writer_for = functools.cache(
-            lambda top: ResultWriter(
-                top, complain, log, submitted_at, before_change, appends_to_any=mtime > 0, run_times=run_times
-            )
-        )
-        self._is_users = functools.cache(functools.partial(_contains_any, root))
-
-    def save(self, result: Result) -> None:
-        """Write a fetched file or directory.
-
-        Raises:
-            StorageError: the directory cannot be written.
-        """
-        from swarm.trees.results import Turn
-
-        outside: dict[str, Path] = {}
-        turn = Turn("", result.order)  # also the results of earlier tries have their place in this job
-
-        def unless_outside(name: str) -> str:
-            if result.role == CREATED and (path := self._place_outside(name, result.origins)):
-                outside[name] = path
-                return "."
-            return name
-
-        with writing_into(self._root, "--save"), Staged(self._root, mtime=self._mtime) as staged:
-            stage_result(result, output_path(result), staged, rename=unless_outside)
-            is_users = self._is_users((".", *result.origins))
-            self._writer_for(self._root).commit(
-                staged,
-                file_name(result.name),
-                f"{result.job.hex()} {result.task}",
-                keep=self._originals.keeper(result, staged.doubts) if is_users else None,
-                deletes=is_users,
-                is_forced=lambda _name: not is_users,
-                turn=turn,
-            )
-        self.faults.update(self._writer_for(self._root).faults)
-        if outside:
-            self._save_outside(result, outside, turn)
-        self.unrelocated.update(map(from_result_name, staged.unrelocated))
-
-    def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
-        """Return where a name belongs that is in or beside an added folder, or in the home around it."""
-        if not is_within(name, PARENT) or not origins or str(root := self._root.resolve()) != origins[0]:
-            return None
-        added = [
-            origin
-            for origin in map(Path, origins)
-            if not origin.is_relative_to(root) and origin != origin.parent
+        with writing_into(root, "--save"):
+            self._is_users = _contains_any(root, (".", *origins))
+        self._real = real = root.resolve()
+        folders = list(map(Path, origins)) if origins[:1] == (str(real),) else []
+        self._added = [one for one in folders if not one.is_relative_to(real) and one != one.parent]
+        # A file may move between the project and an added folder, so one saver has all of them.
+        around = [
+            one
+            for one in (Path.home().resolve(), *[one.parent for one in folders])
+            if one.drive == real.drive
         ]
-        path = Path(os.path.normpath(root / from_result_name(name)))
+        self._top = Path(os.path.commonpath(around)) if self._added else root
+        rules = dataclasses.replace(rules, place=Place.OWN if self._is_users else Place.RESULTS)
+        with writing_into(root, "--save"):
+            self._saver = Saver(self._top, complain, rules, Home(), scope_of(job, root))
+
+    @property
+    def faults(self) -> dict[str, str]:
+        """As in `Saver`."""
+        return self._saver.faults
+
+    def has_saved(self, result: Result | None = None) -> bool:
+        """Return whether an earlier save in this directory had the files of a task, or with None, of any."""
+        return self._saver.has_saved() if result is None else self._saver.has_saved(*_identity(result))
+
+    def save(self, *tasks: list[Result]) -> None:
+        """Write the fetched files and directories of some tasks."""
+        with writing_into(self._root, "--save"), self._saver.new_area([self._root]) as area:
+            sources = []
+            for result in [result for results in tasks for result in results]:
+                staged = Staged(area, self._mtime)
+                rename = self._saved_name if result.role == CREATED else self._below_root
+                stage_result(result, output_path(result), staged, rename)
+                self.unrelocated.update(map(from_result_name, staged.unrelocated))
+                doubt = (
+                    standing_doubt(staged.doubts, self._root, short(result.job)) if self._is_users else None
+                )
+                key, turn = _identity(result)
+                label, is_repeat = file_name(result.name), self._saver.has_saved(key, turn)
+                sources.append(
+                    Source(staged, label, key, turn, self._submitted_at, doubt=doubt, is_repeat=is_repeat)
+                )
+            self._saver.save(sources)
+
+    def save_steps(
+        self, results: StepResults, steps: list[Result], skipped: Container[str], submitted_at: float
+    ) -> None:
+        """Do `save_steps` for a job that was submitted at a `time.time`, or at 0 if that is not known."""
+        from swarm.client.steps.graph_changes import GraphFolder, save_steps
+
+        def rename(name: str) -> str:
+            return self._saved_name(Layout().result_name(name))
+
+        folder = GraphFolder(
+            self._saver, self._root, rename, submitted_at, self._submitted_at, self._is_users
+        )
+        with writing_into(self._root, "--save"):
+            save_steps(folder, results, steps, skipped)
+
+    def _saved_name(self, name: str) -> str:
+        """Return the saver's name for one that a task has returned, "." for a folder above all."""
+        if (path := self._place_outside(name)) is None:
+            return self._below_root(name)
+        return path.relative_to(self._top).as_posix() if path.is_relative_to(self._top) else "."
+
+    def _below_root(self, name: str) -> str:
+        return (self._real / name).relative_to(self._top).as_posix() if self._added and name != "." else name
+
+    def _place_outside(self, name: str) -> Path | None:
+        """Return where a name belongs that is in or beside an added folder, or in the home around it."""
+        if not (self._added and is_within(name, PARENT)):
+            return None
+        path = Path(os.path.normpath(self._real / from_result_name(name)))
         home = Path.home().resolve()
-        if added and home in path.parents[:-1]:
-            if not path.parts[len(home.parts)].startswith("."):
-                return path
-        for folder in [*added, root] if added else ():
+        if home in path.parents[:-1] and not path.parts[len(home.parts)].startswith("."):
+            return path
+        for folder in [*self._added, self._real]:
             is_beside = len(folder.parts) > 2 and folder.parent in path.parents
             if path.is_relative_to(folder) or folder.is_relative_to(path):
                 return path
@@ -119,21 +139,11 @@ class ResultTree:
                 return path
         return None
 
-    def _save_outside(self, result: Result, places: dict[str, Path], turn: Turn) -> None:
-        top = Path(
-            os.path.commonpath([*places.values(), *[Path(origin).parent for origin in result.origins]])
-        )
-        names = {name: path.relative_to(top).as_posix() for name, path in places.items()}
-        with writing_into(top, "--save"), Staged(top, [self._root]) as staged:
-            stage_result(result, "", staged, rename=lambda name: names.get(name, "."))
-            self._writer_for(top).commit(
-                staged,
-                file_name(result.name),
-                f"{result.job.hex()} {result.task}",
-                keep=self._originals.keeper(result, staged.doubts),
-                turn=turn,
-            )
-        self.faults.update(self._writer_for(top).faults)
+
+def _identity(result: Result) -> tuple[str, Turn]:
+    return result.save_key, Turn(
+        "", result.order
+    )  # also the results of earlier tries have their place in this job
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-import io
 import tempfile
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 from swarm.cli.jobs.following.terminal import write_stream
 from swarm.cli.shared import complain
@@ -35,9 +37,9 @@ def fetch_failed_files(
         SwarmError: they cannot be fetched or saved.
     """
     from swarm.client.management.queries import asker, job_details, job_row
-    from swarm.client.management.result_files import ResultFolder, writing_into
-    from swarm.serialization.folders.directories import unpack_directory
-    from swarm.serialization.folders.snapshots import PiecesFile
+    from swarm.client.management.result_files import ResultFolder
+    from swarm.client.management.results import CREATED, Result
+    from swarm.wire.messages import ENCODING_DIRECTORY
     from swarm.wire.snapshots import MAGIC
 
     row = job_row(asker(opened), identity)
@@ -55,15 +57,16 @@ def fetch_failed_files(
             tempfile.TemporaryDirectory(prefix="swarm-") as scratch,
             opened.caches.fetch(left[one["task"]], Path(scratch)).open("rb") as file,
         ):
-            source: IO[bytes] = file
+            pieces: Callable[[], Iterator[bytes]] = partial(iter, partial(file.read, 1 << 20), b"")
             if file.peek(len(MAGIC)).startswith(MAGIC):
                 snapshot = opened.caches.open_snapshot(file.read(), left[one["task"]].node)
                 if not snapshot.head.files_bytes:
                     rows.remove(one)
                     continue
-                source = io.BufferedReader(PiecesFile(snapshot.as_tar()))
-            with writing_into(target.root, "--save"):
-                unpack_directory(source, target.folder_of(one["task"], one["name"]))
+                pieces = snapshot.as_tar
+            index = one["task"]
+            files = Result(b"", index, 0, index, one["name"], CREATED, "", 1, ENCODING_DIRECTORY, None)
+            target.save([replace(files, pieces=pieces)])
     if rows:
         end = "failure" if row["state"] == "failed" else "stop"
         say(f"the files that were written before the {end} are in {target.root}")

@@ -18,10 +18,12 @@ from swarm.cli.text import counted
 from swarm.client.management.result_files import file_name, writing_into
 from swarm.client.management.results import open_snapshot
 from swarm.core.ids import JOB_ID_SIZE, parse_short
+from swarm.home.directory import write_private
+from swarm.results.changes import Source
+from swarm.results.staging import Staged
 from swarm.trees.changes import version_of
-from swarm.trees.staging import Staged
 from swarm.trees.walk import listed
-from swarm.trees.writer import TreeWriter, is_equal
+from swarm.trees.writer import is_equal
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -86,60 +88,73 @@ class _Copy:
             self.saved = {name: (str(place), version, run) for name, place, version, run in rows}
             self._contents = dict(contents)
 
-    def _stage(self, snapshot: SnapshotReader, top: str, staged: Staged) -> dict[str, str]:
-        """Fetch the files that have changed or are missing here; return what stands for each content."""
+    def _stage(self, snapshot: SnapshotReader, top: str, staged: Staged) -> dict[str, tuple[str, str]]:
+        """Fetch the files that have changed or are missing here.
+
+        Returns:
+            By the name under which each is staged, the task's name for it and what stands for its content.
+        """
         from swarm.client.errors import Refused
 
         self.saved = {name: one for name, one in self.saved.items() if os.path.lexists(self.root / one[0])}
-        contents: dict[str, str] = {}
+        fetched: dict[str, tuple[str, str]] = {}
         for file in [one for one in snapshot.files if one.mode]:
-            name = f"{top}/{file.name}"
-            contents[name] = f"{file.mode:o} {file.goal or file.digest}"
-            if name in self.saved and self._contents.get(name) == contents[name]:
+            name, content = f"{top}/{file.name}", f"{file.mode:o} {file.goal or file.digest}"
+            if name in self.saved and self._contents.get(name) == content:
                 self.saved[name] = (*self.saved[name][:2], snapshot.note["run"])
                 continue
+            place = self.saved[name][0] if self._is_own(name) else name
             try:
-                staged.add(name, file.mode, snapshot.content(file))
+                staged.add(place, file.mode, snapshot.content(file))
             except Refused:  # a long download may outlast the snapshot
                 complain(f"{file.name!r} and newer files have changed or are out of reach; run this again")
                 break
+            fetched[place] = (name, content)
             if file.is_tail:
                 complain(f"{file.name!r} has only what the task has appended to your file")
-        return contents
+        return fetched
+
+    def _is_own(self, name: str) -> bool:
+        """Return whether a file is as it was saved."""
+        return name in self.saved and _version(self.root / self.saved[name][0]) == self.saved[name][1]
 
     def update(self, snapshot: SnapshotReader, top: str) -> int:
         """Apply a snapshot below a subfolder, and return how many files have changed."""
-        note, run, count = snapshot.note, snapshot.note["run"], 0
+        from swarm.results.saver import Saver  # it loads SQLite
+
+        note, run = snapshot.note, snapshot.note["run"]
         names = {
             f"{top}/{name}" for name in [one.name for one in snapshot.files if one.mode] + note["skipped"]
         }
-        own = {self.root / place: version for place, version, _ in self.saved.values()}
-        writer = TreeWriter(
-            self.root, lambda path: "was edited" * (own.get(path) != _version(path)), complain
-        )
-        with Staged(self.root) as staged:
-            contents = self._stage(snapshot, top, staged)
+        saver = Saver(self.root, complain)
+        with saver.new_area() as area:
+            fetched = self._stage(snapshot, top, staged := Staged(area))
             try:
                 # What an earlier attempt wrote stays: this one may not have come that far.
                 self.remove([name for name, one in self.saved.items() if one[2] == run and name not in names])
-                for name, path, status in staged.entries():
-                    place = self.root / self.saved.get(name, [name])[0]
-                    is_own = place in own and own[place] == _version(place)
-                    if is_own and stat.S_ISDIR(status.st_mode) != stat.S_ISDIR(place.lstat().st_mode):
+                places = {entry.name: self.root / entry.name for entry in staged.entries()}
+                for place, path, status in staged.entries():
+                    name, present = fetched[place][0], places[place]
+                    if not self._is_own(name):
+                        continue
+                    if stat.S_ISDIR(status.st_mode) != stat.S_ISDIR(present.lstat().st_mode):
                         self.remove([name])
-                        is_own = False
-                    if stat.S_ISDIR(status.st_mode):
-                        place = writer.folder(name)
-                    elif is_own and name[len(top) + 1 :] in note["open"] and _is_shorter(path, place):
-                        continue  # it is being written anew
-                    elif not (is_own and is_equal(path, place)):
-                        place, count = writer.put(path, name, "node"), count + 1
-                    self.saved[name] = (place.relative_to(self.root).as_posix(), _version(place), run)
-                    self._contents[name] = contents[name]
+                    elif name[len(top) + 1 :] in note["open"] and _is_shorter(path, present):
+                        staged.leave_out(place)  # it is being written anew
+                        del fetched[place]
+                    elif is_equal(path, present):
+                        staged.leave_out(place)
+                own = {place for place, (name, _) in fetched.items() if self._is_own(name)}
+                saved = saver.save([Source(staged, "node", "", given_at=0, is_forced=own.__contains__)])
+                places.update({file.name: file.path for file in saved})
+                for place, (name, content) in fetched.items():
+                    path = places[place]
+                    self.saved[name] = (path.relative_to(self.root).as_posix(), _version(path), run)
+                    self._contents[name] = content
             finally:
                 rows = [[name, *one] for name, one in self.saved.items()]
-                writer.overwrite(_STATE, [json.dumps([self._contents, rows]).encode()])
-        return count
+                write_private(self.root / _STATE, json.dumps([self._contents, rows]))
+        return len([file for file in saved if not file.path.is_dir()])
 
     def remove(self, names: Iterable[str]) -> None:
         """Remove those of some files that are as they were saved, and folders that are then empty."""

@@ -12,11 +12,14 @@ from typing import NamedTuple
 
 from swarm.client.management.debugging.real_paths import RealPaths
 from swarm.client.management.debugging.stored_task import ANNOUNCED_BYTES, StoredTask
-from swarm.client.management.queries import Say
+from swarm.client.management.queries import Say, warn
 from swarm.exec.ipc.environment import IMPORT_FOLDERS_VARIABLE, attached, described
 from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.results.changes import Place, SaveRules, Source
+from swarm.results.layers import save_in_copy
+from swarm.results.saver import Saver
 from swarm.serialization.folders.archives import unpack_files
 from swarm.trees.walk import listed
 from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW
@@ -25,7 +28,6 @@ from swarm.workspace.packs import MAGIC, Pack, chunks_in, manifest_in
 from swarm.workspace.paths import Relocation
 from swarm.workspace.project import Workspace
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.unpacking import apply_changes
 
 
 class ScratchFolder(NamedTuple):
@@ -140,5 +142,5 @@ def _unpack(pack: Pack, entry: Entry, path: Path) -> bool:
 def _apply_layers(given: list[TaskInput], folder: Path, is_stack: bool) -> None:
     each = [layers.layer_untrusted(layer.path or layer.read()) for layer in given]
     changes = layers.stacked(each) if is_stack else itertools.chain(*each)
-    for name, parts in sorted(layers.combined(changes).items()):
-        apply_changes(folder / name, parts)
+    saver = Saver(folder, warn, SaveRules(Place.COPY))
+    save_in_copy(saver, layers.combined(changes), lambda staged: Source(staged, "task", ""))

@@ -45,31 +45,40 @@ def save_files(
     Raises:
         StorageError: a file cannot be saved, or was too large to return. The others are saved first.
     """
+    from swarm.home.directory import known_home
+    from swarm.results.changes import Source
+    from swarm.results.saver import Saver  # it loads SQLite, which tasks do not need
+    from swarm.results.staging import Staged, why_not_saved
     from swarm.trees.originals import Original
-    from swarm.trees.results import ResultWriter  # it loads SQLite, which tasks do not need
-    from swarm.trees.staging import Staged, why_not_saved
 
     def is_as_sent(name: str) -> bool:
         path = Path(name).absolute()
         return path in sent and not path.is_symlink() and sent[path] == version_at(path)
 
-    writer, saved, failures = ResultWriter(Path(), say), set[str](), list[str]()
-    for label, name, mode, data in {row[:2]: row for row in files}.values():
-        if data is None:
-            limit = f"a task returns up to {RETURNED_BYTES_MAX // 10**6} MB of regular files"
-            line = f"{name!r} of {label} is not returned: {limit}; write it as the job's output instead"
-            (failures.append if stat.S_ISREG(mode) else say)(line)
-            continue
-        try:
-            with Staged(Path()) as staged:
-                staged.add(name, mode, [data])
+    sources, saved, failures = dict[str, Source](), set[str](), list[str]()
+    try:
+        saver = Saver(Path(), say, home=known_home())
+        with saver.new_area() as area:
+            for label, name, mode, data in {row[:2]: row for row in files}.values():
+                if data is None:
+                    limit = f"a task returns up to {RETURNED_BYTES_MAX // 10**6} MB of regular files"
+                    line = (
+                        f"{name!r} of {label} is not returned: {limit}; write it as the job's output instead"
+                    )
+                    (failures.append if stat.S_ISREG(mode) else say)(line)
+                    continue
+                staged = sources.setdefault(
+                    label, Source(Staged(area), label, label, is_forced=is_as_sent)
+                ).staged
+                try:
+                    staged.add(name, mode, [data])
+                except ValueError as error:
+                    say(f"{error}, so it is not returned from {label}")
                 if version := sent.get(Path(name).absolute()):
                     staged.originals[name] = Original(b"", version[1])
-                saved.update(map(str, writer.commit(staged, label, label, is_forced=is_as_sent)))
-        except ValueError as error:
-            say(f"{error}, so it is not returned from {label}")
-        except OSError as error:
-            failures.append(why_not_saved(error))
+            saved = {str(file.path) for file in saver.save(list(sources.values())) if not file.path.is_dir()}
+    except (OSError, ValueError) as error:
+        failures.append(why_not_saved(error))
     if saved:
         say(f"tasks wrote {listed(sorted(saved))}")
     if failures:

@@ -95,11 +95,13 @@ def test_a_task_cannot_replace_the_input_of_another(project):
 @pytest.mark.parametrize("into", [".", "results"])
 def test_appends_are_all_kept_once(project, into):
     tasks = [result(task, {"log": "old\n"}, {"log": "old\nrow\n"}) for task in range(3)]
-    for _ in range(2):  # the user restores the file, and saves again
-        write_mapping({"log": "old\n"}, project)
-        for count in (1, 3, 3):
-            save(*tasks[:count], into=into)
-            assert texts(into) == {"log": "old\n" + "row\n" * count}
+    write_mapping({"log": "old\n"}, project)
+    for count in (1, 3, 3):
+        save(*tasks[:count], into=into)
+        assert texts(into) == {"log": "old\n" + "row\n" * count}
+    write_mapping({"log": "old\n"}, project)  # the user restores the file, and saves again
+    save(*tasks, into=into)
+    assert Path("log").read_text() == "old\n"
 
 
 def test_an_append_to_a_rewritten_file_is_saved_beside_it(project):

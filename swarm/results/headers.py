@@ -6,7 +6,7 @@ No system call shows that a program has asked for its position in a file. So the
 from __future__ import annotations
 
 import re
-from pathlib import Path
+from pathlib import PurePosixPath
 from typing import Final
 
 from swarm.trees.descriptors import reading
@@ -15,9 +15,13 @@ HEAD_BYTES: Final = 16 * 1024
 _SEPARATOR: Final = re.compile(rb"[,;|]|\s+")
 
 
-def repeated_header(table: Path, addition: bytes) -> str:
-    """Return the complaint if what is appended to a table begins with its header, else ""; raises OSError."""
-    with reading(table) as file:
+def repeated_header(name: str, content: str, addition: bytes) -> str:
+    """Return the complaint if what is appended to a table begins with its header, else ""; raises OSError.
+
+    `content` is the path of a file that begins as the table does.
+    """
+    table = PurePosixPath(name)
+    with reading(content) as file:
         old = file.read(HEAD_BYTES).splitlines()
     new = addition[:HEAD_BYTES].splitlines()
     if min(len(old), len(new)) < 2 or old[0] != new[0] or new[0] == new[1]:

@@ -12,59 +12,72 @@ import sys
 
 import pytest
 
+from swarm.adapter.returned_files import save_files
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.errors import SwarmError
+from swarm.results.changes import Source
+from swarm.results.saver import Saver
+from swarm.results.staging import Staged, StagingArea
 from swarm.serialization.folders.directories import pack_directory, write_mapping
 from swarm.trees.originals import APPENDED, DELETED, Original, digest_and_size
-from swarm.trees.results import ResultWriter
-from swarm.trees.returned import save_files
-from swarm.trees.staging import Staged
 
 FILE = stat.S_IFREG | 0o644
 
 
+@pytest.fixture(autouse=True)
+def home(tmp_path_factory, monkeypatch):
+    monkeypatch.setenv("SWARM_HOME", str(tmp_path_factory.mktemp("home")))
+
+
+@contextlib.contextmanager
+def staging(root):
+    with StagingArea(root) as area:
+        yield Staged(area)
+
+
+@contextlib.contextmanager
 def appending(root, data):
-    staged = Staged(root)
-    staged.add("log", FILE, [data])
-    staged.originals["log"] = Original(b"", 0, APPENDED)
-    return staged
+    with staging(root) as staged:
+        staged.add("log", FILE, [data])
+        staged.originals["log"] = Original(b"", 0, APPENDED)
+        yield staged
 
 
 def test_staged_files_match_no_pattern_and_can_be_discarded(tmp_path):
-    with Staged(tmp_path) as staged:
+    with staging(tmp_path) as staged:
         staged.add("deep/a.png", FILE, [b"new"])
         assert not [*tmp_path.rglob("*.png"), *tmp_path.rglob("deep")]
     assert not any(tmp_path.iterdir())
 
 
-@pytest.mark.parametrize("in_memory", [0, 10**6])
-def test_appends_tear_no_line_of_another_writer(tmp_path, monkeypatch, in_memory):
-    monkeypatch.setattr("swarm.trees.writer._IN_MEMORY_BYTES_MAX", in_memory)
-    writer, loop = ResultWriter(tmp_path, len), "echo; until [ -e stop ]; do echo $((n+=1)) >>log; done"
+@pytest.mark.parametrize("write_bytes", [5000, 10**6])
+def test_appends_tear_no_line_of_another_writer(tmp_path, monkeypatch, write_bytes):
+    monkeypatch.setattr("swarm.results.appending.WRITE_BYTES_MAX", write_bytes)
+    saver, loop = Saver(tmp_path, len), "echo; until [ -e stop ]; do echo $((n+=1)) >>log; done"
     with subprocess.Popen(["sh", "-c", loop], cwd=tmp_path, stdout=subprocess.PIPE) as other:
         try:
             other.stdout.readline()
             for task in range(20):
                 with appending(tmp_path, (b"x" * 998 + b"\n") * 600) as staged:
-                    writer.commit(staged, "task", str(task))
+                    saver.save([Source(staged, "task", str(task))])
         finally:
             (tmp_path / "stop").touch()
     lines = (tmp_path / "log").read_text().splitlines()
     assert [one for one in lines if one != "x" * 998] == [str(n + 1) for n in range(len(lines) - 12000)]
 
 
-@pytest.mark.parametrize("in_memory", [0, 10**6])
-def test_an_append_that_does_not_fit_is_taken_back_and_nothing_is_deleted(tmp_path, monkeypatch, in_memory):
-    monkeypatch.setattr("swarm.trees.writer._IN_MEMORY_BYTES_MAX", in_memory)
+@pytest.mark.parametrize("write_bytes", [8, 10**6])
+def test_an_append_that_does_not_fit_is_taken_back_and_nothing_is_deleted(tmp_path, monkeypatch, write_bytes):
+    monkeypatch.setattr("swarm.results.appending.WRITE_BYTES_MAX", write_bytes)
     write_mapping({"log": "", "input": ""}, tmp_path)
     os.truncate(tmp_path / "log", 10**8)
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     with appending(tmp_path, b"row\n" * 100) as staged:
-        staged.originals["input"] = Original(b"", 0, DELETED)
+        staged.originals["input"] = Original(b"", 0, DELETED, (tmp_path / "input").stat().st_mtime_ns)
         resource.setrlimit(resource.RLIMIT_FSIZE, (10**8 + 10, limits[1]))
         try:
             with pytest.raises(OSError, match="/log") as caught:
-                ResultWriter(tmp_path, len).commit(staged, "task", "task")
+                Saver(tmp_path, len).save([Source(staged, "task", "task")])
         finally:
             resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert caught.value.errno == errno.EFBIG
@@ -74,18 +87,19 @@ def test_an_append_that_does_not_fit_is_taken_back_and_nothing_is_deleted(tmp_pa
 @pytest.mark.parametrize("is_blocked", [False, True])
 def test_a_folder_that_moves_and_leaves_a_link_loses_no_file(tmp_path, is_blocked):
     write_mapping({"old/a": "1"} | ({"new": "in the way"} if is_blocked else {}), tmp_path)
-    with Staged(tmp_path) as staged, (tmp_path / "old/a").open("rb") as file:
+    with staging(tmp_path) as staged, (tmp_path / "old/a").open("rb") as file:
         staged.add("new/a", FILE, [b"1"])
         staged.add("old", stat.S_IFLNK, [b"new"])
         staged.originals["old"] = Original(b"", 0, DELETED)
         staged.originals["old/a"] = Original(*digest_and_size(file), DELETED)
-        with pytest.raises(OSError, match="new/a") if is_blocked else contextlib.nullcontext():
-            ResultWriter(tmp_path, len).commit(staged, "task", "task")
-    assert ((tmp_path / "old/a").read_text(), (tmp_path / "old").is_symlink()) == ("1", not is_blocked)
+        Saver(tmp_path, len).save([Source(staged, "task", "task")])
+    assert (tmp_path / ("new.task/a" if is_blocked else "old/a")).read_text() == "1"
+    assert (tmp_path / "old").is_symlink()
 
 
 def test_only_what_a_dead_program_has_staged_is_removed(tmp_path):
-    dies = f"from swarm.trees.staging import *; (one := Staged(Path())).add('a', {FILE}); os._exit(0)"
+    stages = f"(one := Staged(StagingArea(Path()))).add('a', {FILE})"
+    dies = f"from swarm.results.staging import *; {stages}; os._exit(0)"
     with appending(tmp_path, b"mine") as staged:
         for _ in range(2):
             subprocess.run([sys.executable, "-c", dies], cwd=tmp_path, check=True)
@@ -100,7 +114,7 @@ def test_no_link_leads_out(tmp_path, links):
             staged.add(name, stat.S_IFLNK, [goal.encode()])
         staged.entries()
 
-    with Staged(tmp_path) as staged, pytest.raises(ValueError, match="leads out"):
+    with staging(tmp_path) as staged, pytest.raises(ValueError, match="leads out"):
         stage()
 
 
@@ -119,9 +133,9 @@ def test_pieces_may_come_twice_or_stop_coming(tmp_path, step):
     assert {one.name for one in tmp_path.iterdir()} == {"task", "tar"}
 
 
-@pytest.mark.parametrize("row", [("large", FILE, None), ("fine/below", FILE, b"")])
+@pytest.mark.parametrize("row", [("large", FILE, None), ("long" * 99, FILE, b"")])
 def test_an_adapter_gets_an_error_for_a_file_that_is_not_saved(tmp_path, monkeypatch, row):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(SwarmError, match=row[0]):
         save_files([("task", "fine", FILE, b"1"), ("task", *row)], {}, len)
-    assert (tmp_path / "fine").read_text() == "1"
+    assert (tmp_path / "fine").exists() == (row[0] == "large")
