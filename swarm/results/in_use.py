@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import final
 
 from swarm.exec.isolation.open_in_children import is_locked_by_windows, listed_by_lsof
+from swarm.exec.isolation.usage import PROC
 from swarm.formats.file_names import IS_WINDOWS
 from swarm.trees.descriptors import Inode, inode_of, open_descriptors, reading
 
@@ -55,7 +56,7 @@ class OpenFiles:
 
     @functools.cached_property
     def _of_all_processes(self) -> set[Inode]:
-        if Path("/proc/self/fd").is_dir():
+        if (PROC / "self/fd").is_dir():
             return _written_by_proc()
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             listed = listed_by_lsof("-u", str(os.getuid()))
@@ -67,7 +68,7 @@ def _is_lease_refused(path: str) -> bool | None:
     """Linux grants a read lease only if nobody writes. Return None where it does not tell."""
     import fcntl  # Windows lacks it
 
-    if hasattr(fcntl, "F_SETLEASE"):
+    if hasattr(fcntl, "F_SETSIG"):
         try:
             with reading(path, os.O_NONBLOCK) as file:
                 # A writer that comes meanwhile causes a signal, and the default one would end this process.
@@ -82,7 +83,7 @@ def _is_lease_refused(path: str) -> bool | None:
 
 def _written_by_proc() -> set[Inode]:
     found = set()
-    for folder in Path("/proc").glob("[0-9]*"):
+    for folder in PROC.glob("[0-9]*"):
         with (
             contextlib.suppress(OSError),
             os.scandir(folder / "fd") as links,

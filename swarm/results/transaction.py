@@ -106,6 +106,7 @@ class Transaction:
             if action.phase > phase and action.phase >= REPLACEMENT:
                 self._sync()
             phase = action.phase
+            has_displaced |= action.displaces
             try:
                 self._perform(action)
             except Conflict as conflict:
@@ -114,7 +115,6 @@ class Transaction:
             except OSError as cause:
                 error = error or naming(cause, self._report.shown(action.place))
             else:
-                has_displaced |= action.displaces
                 self._done.append(action)
         if error is not None and has_displaced:
             self._rescue()

@@ -65,18 +65,26 @@ with swarm.connect(workspace=True) as mesh:
     assert out == "True out/big staging_failed\n7000000 out big\n"
 
 
-def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop):
+def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop, monkeypatch):
+    def without_room(function):
+        def give_name(source, target, **options):
+            if str(target).endswith("/out/new"):
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            return function(source, target, **options)
+
+        return give_name
+
     write({"old": "1", "out/keep": ""})
     environment = Workspace(in_place=True).environment()
     with swarm.connect(environment=environment) as mesh:
         mesh.submit(lambda: Path("old").read_text()).result()
-        Path("out").rename("gone")
-        Path("out").touch()
+        monkeypatch.setattr(os, "link", without_room(os.link))
+        monkeypatch.setattr(os, "replace", without_room(os.replace))
         first = mesh.submit(os.rename, "old", "out/new")
         for future in (first, mesh.submit(str, first)):
-            with pytest.raises(FileExistsError, match="/out") as caught:
+            with pytest.raises(OSError, match="/out") as caught:
                 future.result()
-            assert (caught.value.failure_code, caught.value.errno) == ("commit_failed", errno.EEXIST)
+            assert (caught.value.failure_code, caught.value.errno) == ("commit_failed", errno.ENOSPC)
 
         def item(number):
             if number == 1500:

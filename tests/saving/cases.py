@@ -20,12 +20,15 @@ from tests.saving import kinds, operations
 from tests.saving.interruptions import run_until
 from tests.saving.operations import OF_TASKS, OF_USERS, check_outcome, draw_operations, perform, state, texts
 
+IN_MEMORY = "/dev/shm"
+"""Syncs cost nothing there, and only the imitated ones count."""
+
 
 @contextlib.contextmanager
-def prepared(kind, seed, steps=None):
+def prepared(kind, seed, steps=None, parent=None):
     """Yield, in a new folder: what saves, its state, that after a local run, and a scratch folder."""
     rng = random.Random(seed)
-    with tempfile.TemporaryDirectory() as name, contextlib.redirect_stderr(io.StringIO()):
+    with tempfile.TemporaryDirectory(dir=parent) as name, contextlib.redirect_stderr(io.StringIO()):
         scratch = Path(name).resolve()
         operations.make_folder(root := scratch / "project", operations.draw_folder(rng))
         steps = steps or [draw_operations(rng, OF_TASKS, rng.randint(1, 4)) for _ in range(rng.randint(1, 3))]
@@ -73,22 +76,22 @@ def check_interruptions(kind, seed, steps=None, may_hide=True):
 
     Unless it `may_hide`, each of the user's files has its old name or its new one at every moment.
     """
-    with prepared(kind, seed, steps) as (save, _, _, _):
+    with prepared(kind, seed, steps, IN_MEMORY) as (save, _, _, _):
         save()  # so that the children import nothing
-    with prepared(kind, seed, steps) as (save, _, _, scratch):
-        stops = run_until(save, [Path.cwd(), scratch / "home"], scratch, [])
-    for count, has_power in itertools.product(range(1, len(stops) + 1), (True, False)):
-        with prepared(kind, seed, steps) as (save, start, local, scratch):
-            rng = None if has_power else random.Random(f"{seed} {count}")
-            run_until(save, [Path.cwd(), scratch / "home"], scratch, stops[:count], rng)
+    for count in itertools.count():
+        stop, has_power = count // 2 + 1, count % 2 == 0
+        with prepared(kind, seed, steps, IN_MEMORY) as (save, start, local, scratch):
+            rng = None if has_power else random.Random(f"{seed} {stop}")
+            if not run_until(save, [Path.cwd(), scratch / "home"], scratch, stop, rng):
+                return count
             try:
                 _check_stopped(kind, start, local, has_power, may_hide)
                 with contextlib.nullcontext() if has_power else _without_ctime():
                     _check_completed(kind, save, start, local, has_power)
             except AssertionError as error:
-                error.add_note(f"stop {count} of {len(stops)}, {'killed' if has_power else 'without power'}")
+                error.add_note(f"stop {stop}, {'killed' if has_power else 'without power'}")
                 raise
-    return 2 * len(stops)
+    raise AssertionError("it never ends")
 
 
 @contextlib.contextmanager

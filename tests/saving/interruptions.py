@@ -7,7 +7,6 @@ such change is atomic, and none outlasts one that it depends on. SQLite is trust
 
 import contextlib
 import os
-import pickle
 import shutil
 import signal
 import stat
@@ -23,6 +22,7 @@ _READING = frozenset(
 )
 _READING |= {"read", "read1", "seek", "tell", "listdir", "scandir", "major", "fileno", "_path_normpath"}
 _READING |= {"_path_splitroot_ex", "__enter__", "text_encoding", "fetchall", "readline", "is_dir", "getvalue"}
+_READING |= {"fcntl", "lseek", "__next__"}
 
 
 class Disk:
@@ -129,43 +129,36 @@ def _is_system_call(function):
     return module in _MODULES and function.__name__ not in _READING
 
 
-def run_until(function, roots, scratch, stops, rng=None):
-    """Run a function in a child until the last of some calls, by their numbers, and with `rng` cut the power.
+def run_until(function, roots, scratch, stop, rng=None):
+    """Run a function in a child up to a system call, and with `rng` cut the power.
 
-    Without `stops` it runs to its end. Then this returns the numbers of the calls at which anything is new,
-    with one behind the last.
+    Calls count only if the disk has changed since the last; `stop` is the number of one. Return False if the
+    function has ended before that.
     """
     (vault := scratch / "vault").mkdir(exist_ok=True)
     if child := os.fork():
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-        assert code == -signal.SIGKILL, (scratch / "error").read_text()
-        return None if stops else pickle.loads((scratch / "stops").read_bytes())
+        assert code in (0, -signal.SIGKILL), (scratch / "error").read_text()
+        return bool(code)
     try:
-        _run_child(function, Disk(roots, vault), scratch, stops, rng)
+        _run_child(function, Disk(roots, vault), stop, rng)
     except BaseException:  # noqa: BLE001 - the parent reports it
         (scratch / "error").write_text(traceback.format_exc())
-    os._exit(1)
+        os._exit(1)
+    os._exit(0)
 
 
-def _run_child(function, disk, scratch, stops, rng):
-    count, found, last = 0, [], None
+def _run_child(function, disk, stop, rng):
+    count, last = 0, None
 
     def arrive():
         nonlocal count, last
-        count += 1
-        if not stops and (now := disk.note()) != last:
-            found.append(count)
-            last = now
-        elif stops and count == stops[-1]:
-            stop()
-        elif rng and count in stops:
-            disk.note()
-
-    def stop():
-        if rng:
-            disk.cut_power(rng)
-        (scratch / "stops").write_bytes(pickle.dumps(found))
-        os.kill(os.getpid(), signal.SIGKILL)
+        if (now := disk.note()) != last:
+            count, last = count + 1, now
+        if count == stop:
+            if rng:
+                disk.cut_power(rng)
+            os.kill(os.getpid(), signal.SIGKILL)
 
     def hear(_frame, event, called):
         if event == "c_call" and _is_system_call(called):
@@ -185,4 +178,3 @@ def _run_child(function, disk, scratch, stops, rng):
     function()
     sys.setprofile(None)
     arrive()
-    stop()

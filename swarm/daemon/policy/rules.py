@@ -23,7 +23,7 @@ RATE_MAX: Final = 10**12
 
 
 @dataclass(frozen=True, kw_only=True)
-class SaveRules:
+class Rules:
     """What tasks may do here; each default sets no limit.
 
     Attributes:
@@ -80,7 +80,7 @@ class SaveRules:
         return [name for name in names if name]
 
 
-PHONE: Final = SaveRules(
+PHONE: Final = Rules(
     battery=False,
     charge_min=75,  # many phones can be set to stop charging at 80 %
     battery_temperature_max=40,
@@ -90,7 +90,7 @@ PHONE: Final = SaveRules(
 )
 """What holds on phones and tablets unless the owner says otherwise; after BOINC's defaults for Android."""
 
-LENT: Final = SaveRules(battery=False, cpu_in_use=50, memory_in_use=50)
+LENT: Final = Rules(battery=False, cpu_in_use=50, memory_in_use=50)
 """The same on a lent computer. Idle priority frees its cores, but neither its memory nor its fan."""
 
 _RANGES: Final = {
@@ -111,10 +111,10 @@ _RANGES: Final = {
 }
 _RATES: Final = ("upload_rate", "download_rate")
 _WORDS: Final = {"yes": True, "true": True, "1": True, "no": False, "false": False, "0": False}
-NAMES: Final = tuple([field.name for field in fields(SaveRules)])
+NAMES: Final = tuple([field.name for field in fields(Rules)])
 
 
-def with_values(rules: SaveRules, values: Mapping[str, object], where: str) -> SaveRules:
+def with_values(rules: Rules, values: Mapping[str, object], where: str) -> Rules:
     """Return rules with some of them changed.
 
     Args:
@@ -141,7 +141,7 @@ def with_values(rules: SaveRules, values: Mapping[str, object], where: str) -> S
 
 
 def _checked(name: str, value: object, where: str) -> bool | int | str:
-    default = getattr(SaveRules(), name)
+    default = getattr(Rules(), name)
     if isinstance(default, bool):
         known = _WORDS.get(str(value).lower())
         if known is None:

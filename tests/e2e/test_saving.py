@@ -1,0 +1,84 @@
+"""Every kind of work saves as a local run would, and loses nothing of the user's.
+
+``SWARM_SAVING_SEEDS=FIRST:END`` draws other cases.
+"""
+
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+import swarm
+from tests.e2e.test_laptop_apart import write
+from tests.e2e.test_workspace import apart, laptop, state  # noqa: F401 - fixtures
+from tests.saving.on_nodes import KINDS, check_on_node
+
+pytestmark = [pytest.mark.slow, pytest.mark.gate]
+# ruff: noqa: F811 - fixtures
+
+SEEDS = range(*map(int, os.environ.get("SWARM_SAVING_SEEDS", f"0:{len(KINDS)}").split(":")))
+
+
+@pytest.mark.parametrize(("kind", "seed"), [(KINDS[seed % len(KINDS)], seed) for seed in SEEDS])
+def test_drawn_operations_and_edits_give_the_files_of_a_local_run(laptop, kind, seed):
+    check_on_node(laptop, kind, seed)
+
+
+def job_in(errors):
+    return errors.partition("job ")[2].split()[0]
+
+
+def test_later_commands_do_not_repeat_a_save(laptop):
+    given = {"notes": "precious\n", "settings": "1\n", "log": "old\n", "data/a": "1\n"}
+    tidy = "rm notes; sed -i s/1/2/ settings; echo row >>log; mv data moved; ln -s moved data"
+    slow = 'needs = ["tidy"]\ncommand = "sleep 1; cat data/a >count"\ntimeout_s = 0.5'
+    write(
+        {**given, "flow.toml": f'[[tasks]]\nid = "tidy"\ncommand = "{tidy}"\n[[tasks]]\nid = "count"\n{slow}'}
+    )
+    first = job_in(laptop.run("submit", "flow.toml", code=1)[1])
+    assert (Path("notes").exists(), Path("log").read_text()) == (False, "old\nrow\n")
+    write({name: given[name] for name in ("notes", "settings", "log")})
+    restored = state(Path())
+    laptop.run("attach", first, code=1)
+    assert state(Path()) == restored
+    second = job_in(laptop.run("retry", "--timeout=60", first)[1])
+    laptop.run("results", second)
+    assert state(Path()) == restored | {"count": b"1\n"}
+    laptop.run("results", second, "--save", ".")
+    assert state(Path()) == restored | {"count": b"1\n", "settings.graph": b"2\n"}
+
+
+def test_a_killed_command_leaves_no_half_of_an_append(laptop):
+    rows = 'open("rows", "a").writelines(f"{number:09}\\n" * 100_000 for number in range(40))'
+    write({"rows": "head\n", "add.py": rows})
+    with laptop.start("submit", "add.py") as submit:
+        while Path("rows").stat().st_size == 5 and submit.poll() is None:
+            time.sleep(0.001)
+        submit.kill()
+        job = job_in(submit.communicate()[1])
+    laptop.run("results", job)
+    assert Path("rows").read_text() == "head\n" + "".join(
+        [f"{number:09}\n" * 100_000 for number in range(40)]
+    )
+    assert set(state(Path())) == {"rows", "add.py"}
+
+
+def test_a_call_that_fails_for_its_node_changes_nothing_and_any_other_loses_nothing(
+    laptop, tmp_path, monkeypatch
+):
+    def rewrite(name, program):
+        with Path(name).open("w") as file:
+            subprocess.run([program], stdout=file, check=True)
+
+    write({"a": "1", "b": "2", tmp_path / "only-here": f"#!{sys.executable}"})
+    (tmp_path / "only-here").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{tmp_path}")
+    with swarm.connect() as mesh:
+        assert "only-here" in str(mesh.submit(rewrite, "a", "only-here").exception())
+        assert state(Path()) == {"a": b"1", "b": b"2"}
+        assert isinstance(mesh.submit(rewrite, "b", "false").exception(), subprocess.CalledProcessError)
+    (kept,) = Path().glob("swarm-*/originals/b")
+    assert (Path("b").read_text(), kept.read_text()) == ("", "2")
