@@ -49,6 +49,7 @@ class Result:
         step: for the files of a graph's step, its layer and its records as the mesh has them.
         place: orders it among the results of that job, also if it has fan-outs (`swarm.wire.fan_outs`).
         edits: for standard output that is joined from several attempts, those of `StdoutFile`.
+        recomputes: the `save_key` of its task in the first job with a result, if a retry has run it again.
     """
 
     job: bytes
@@ -67,6 +68,7 @@ class Result:
     step: tuple[Result, ...] = ()
     edits: Sequence[tuple[int, str, str]] = ()
     place: int = 0
+    recomputes: str = ""
 
     @property
     def save_key(self) -> str:
@@ -236,7 +238,10 @@ class Listing:
         printed = [] if self.printed is None else [replace(self.printed, place=self.printed.order)]
         merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_place)
         for place, (first, *others) in groupby(merged, _place):
-            yield first + printed if others and printed and place == _place(printed) else first
+            own = first
+            if earlier := [results[0] for results in others if results[0].job != first[0].job]:
+                own = [replace(result, recomputes=earlier[-1].save_key) for result in first]
+            yield own + printed if others and printed and place == _place(printed) else own
 
 
 def _place(results: list[Result]) -> int:

@@ -56,7 +56,7 @@ class SavedChanges:
         log = SaveLog(Home(default_home()).saved)
         for step, change in changes:
             if all([other.kind == TAIL for other in by_name[change.name]]):
-                if log.has_appended(root / change.name, step.save_key):
+                if log.has_appended(root / change.name, step.recomputes or step.save_key):
                     self._appends[change.name].append(change)
         for step in steps:
             for run in self._results.records(step):

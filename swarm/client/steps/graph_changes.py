@@ -83,8 +83,10 @@ def save_steps(
             if tails := layers.combined(own):
                 originals = dict.fromkeys(tails, Original(b"", 0, APPENDED))
                 stage_layers(staged := Staged(area), tails, originals, folder.rename)
-                label, key = file_name(step.name), step.save_key
-                sources.append(Source(staged, label, key, given_at=folder.given_at, is_repeat=key in saved))
+                label, key = file_name(step.name), step.recomputes or step.save_key
+                sources.append(
+                    Source(staged, label, key, given_at=folder.given_at, is_repeat=saver.has_saved(key))
+                )
         return saver.save(sources, also_saved=[step.save_key for step in wanted])
 
 

@@ -6,11 +6,12 @@ import io
 import os
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from swarm.cli.jobs.saving.delivery import Delivery
-from swarm.client.management.results import CREATED, Result
+from swarm.client.management.results import CREATED, Result, list_results
 from swarm.serialization.folders.directories import pack_directory, write_mapping
 from swarm.trees.originals import (
     DELETED,
@@ -102,6 +103,23 @@ def test_appends_are_all_kept_once(project, into):
     write_mapping({"log": "old\n"}, project)  # the user restores the file, and saves again
     save(*tasks, into=into)
     assert Path("log").read_text() == "old\n"
+
+
+def test_a_task_that_a_retry_has_run_again_appends_only_once(project):
+    def call(_operation, question, _timeout_s):
+        (own,) = result(0, {"log": "old\n"}, {"log": "old\nrow\n"})
+        row = {"task": 0, "output": 0, "name": "t", "role": CREATED, "path": "", "data": own.data}
+        row |= {"size": own.size, "encoding": own.encoding}
+        retry = {"retry_of": b"1" * 10, "shift": 0} if question["job"] == b"2" * 10 else {}
+        return {"job": question["job"], "state": "done", "results": [row], **retry}
+
+    write_mapping({"log": "old\n"}, project)
+    for job in (b"1" * 10, b"2" * 10):
+        listing = list_results(SimpleNamespace(call=call), job)[1]
+        delivery = Delivery(Path(), None, False, True, is_tree=True, is_resumed=True)
+        delivery.expect(listing)
+        delivery.deliver(None, listing)
+        assert texts() == {"log": "old\nrow\n"}
 
 
 def test_an_append_to_a_rewritten_file_is_saved_beside_it(project):

@@ -141,9 +141,9 @@ class ResultTree:
 
 
 def _identity(result: Result) -> tuple[str, Turn]:
-    return result.save_key, Turn(
-        "", result.order
-    )  # also the results of earlier tries have their place in this job
+    # Later steps build on the files of a step that has run again, so those are saved again.
+    key = result.save_key if result.step else result.recomputes or result.save_key
+    return key, Turn("", result.order)  # the results of earlier tries also have their order in this job
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:
