@@ -167,7 +167,9 @@ class Tree:
                 self._adopted[name] = None
                 self._signatures.pop(name, None)
                 continue
-            self._adopted[name] = Original(b"", status.st_size, mtime_ns=status.st_mtime_ns)
+            self._adopted[name] = Original(b"", 0)  # only a file has a version
+            if stat.S_ISREG(status.st_mode):
+                self._adopted[name] = Original(b"", status.st_size, mtime_ns=status.st_mtime_ns)
             self._signatures[name] = _signature(status)
             if stat.S_ISDIR(status.st_mode):
                 self._events.watch(path, name)
