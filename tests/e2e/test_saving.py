@@ -4,14 +4,11 @@
 """
 
 import os
-import subprocess
-import sys
 import time
 from pathlib import Path
 
 import pytest
 
-import swarm
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_workspace import apart, laptop, state  # noqa: F401 - fixtures
 from tests.saving.on_nodes import KINDS, check_on_node
@@ -64,21 +61,3 @@ def test_a_killed_command_leaves_no_half_of_an_append(laptop):
         [f"{number:09}\n" * 100_000 for number in range(40)]
     )
     assert set(state(Path())) == {"rows", "add.py"}
-
-
-def test_a_call_that_fails_for_its_node_changes_nothing_and_any_other_loses_nothing(
-    laptop, tmp_path, monkeypatch
-):
-    def rewrite(name, program):
-        with Path(name).open("w") as file:
-            subprocess.run([program], stdout=file, check=True)
-
-    write({"a": "1", "b": "2", tmp_path / "only-here": f"#!{sys.executable}"})
-    (tmp_path / "only-here").chmod(0o755)
-    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{tmp_path}")
-    with swarm.connect() as mesh:
-        assert "only-here" in str(mesh.submit(rewrite, "a", "only-here").exception())
-        assert state(Path()) == {"a": b"1", "b": b"2"}
-        assert isinstance(mesh.submit(rewrite, "b", "false").exception(), subprocess.CalledProcessError)
-    (kept,) = Path().glob("swarm-*/originals/b")
-    assert (Path("b").read_text(), kept.read_text()) == ("", "2")

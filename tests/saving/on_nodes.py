@@ -63,11 +63,13 @@ COMMANDS = {
     "submitted graph": ["submit", "graph.py"],
     "submitted futures": ["submit", "futures.py"],
 }
+OF_THE_TEST = {*PROGRAMS, "operations.py", "steps.json"}
 KINDS = [*COMMANDS, "graph", "future", "pool"]
 
 
 def state(root):
-    return {name: value for name, value in operations.state(root).items() if "__pycache__" not in name}
+    shutil.rmtree(root / "__pycache__", ignore_errors=True)
+    return {name: value for name, value in operations.state(root).items() if name not in OF_THE_TEST}
 
 
 def check_on_node(laptop, kind, seed):
@@ -103,7 +105,7 @@ def check_on_node(laptop, kind, seed):
 def _run_detached(laptop, words, edit, saving_command):
     job = laptop.run(words[0], "--detach", *words[1:])[0].strip()
     with swarm.connect(workspace=False) as mesh:
-        while mesh.job(job).state == "running":
+        while [row["state"] for row in mesh.jobs() if row["job"] == job] == ["running"]:
             time.sleep(0.05)
     edit()
     laptop.run(saving_command, job)
