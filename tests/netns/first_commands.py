@@ -10,6 +10,10 @@ import signal
 from tests.mesh_processes import finished, wait_for
 from tests.netns.household_cache import REPOSITORY
 
+OLDER_NETWORKX = (
+    r"package versions differ: networkx is [^;]*; for equal|warning: \w+ keeps its own networkx [\d.]+,"
+)
+"""The latest networkx needs Python 3.12, and swarm says that a board with 3.11 has another."""
 FIREWALL = """
 table inet manual {{
   chain input {{
@@ -41,7 +45,7 @@ def paste(board, line):
 
 
 def run_first_commands(house, invite_options=""):
-    """Create a mesh, add the boards and submit the example, with no warning on the way."""
+    """Create a mesh, add the boards and submit the example, with no warning but `OLDER_NETWORKX`."""
     warnings = house.sh("swarm join --new")[1]
     # Under Wine the line's server keeps standard error open, which cannot be a file.
     invite = f"swarm invite --install {invite_options} 2> >(exec cat >../errors 2>&1)"
@@ -60,4 +64,4 @@ def run_first_commands(house, invite_options=""):
     with house.boards_work(every=True):
         output, errors = house.sh("swarm submit dag.py")
     assert output == "63951 primes\n"
-    assert not re.search(r"swarm: (?!job |tasks |ran on )", errors), errors
+    assert not re.search(rf"swarm: (?!job |tasks |ran on |{OLDER_NETWORKX})", errors), errors
