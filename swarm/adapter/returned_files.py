@@ -46,8 +46,8 @@ def save_files(
         StorageError: a file cannot be saved, or was too large to return. The others are saved first.
     """
     from swarm.home.directory import known_home
-    from swarm.results.changes import Source
     from swarm.results.saver import Saver  # it loads SQLite, which tasks do not need
+    from swarm.results.sources import Source
     from swarm.results.staging import Staged, why_not_saved
     from swarm.trees.originals import Original
 

@@ -152,11 +152,15 @@ def _sorted(
             for place in later:
                 counts[place] += 1
     numbers = {place: number for number, place in enumerate(actions)}
-    possible: list[tuple[bool, int, int, str]] = []
+    possible: list[tuple[bool, int, bool, int, str]] = []
 
     def offer(place: str) -> None:
         if not needs[place]:
-            heapq.heappush(possible, (wishes[place] > 0, actions[place].phase, numbers[place], place))
+            action = actions[place]
+            is_final = not (
+                action.is_exclusive or action.kind == Kind.FOLDER
+            )  # a lost claim undoes the others
+            heapq.heappush(possible, (wishes[place] > 0, action.phase, is_final, numbers[place], place))
 
     for place in actions:
         offer(place)

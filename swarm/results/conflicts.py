@@ -12,11 +12,12 @@ from collections.abc import Container
 from pathlib import Path
 from typing import NamedTuple, final
 
-from swarm.results.changes import Change, Kind, Place, SaveRules, Source
+from swarm.results.changes import Change, Kind
 from swarm.results.databases import LOGS, SIDE_FILES, is_database
 from swarm.results.in_use import OpenFiles
 from swarm.results.planned_folder import PlannedFolder, Present
 from swarm.results.save_log import Writer
+from swarm.results.sources import Place, SaveRules, Source
 from swarm.trees.changes import Version, is_newer, version_of
 from swarm.trees.descriptors import reading
 from swarm.trees.originals import DELETED, Original, link_digest

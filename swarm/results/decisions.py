@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, final
 
 from swarm.results.actions import Action
-from swarm.results.changes import Change, Conflict, Doubt, Kind, Place, SaveRules, Source
+from swarm.results.changes import Change, Kind
 from swarm.results.conflicts import Judge, Reason, Verdict
 from swarm.results.databases import SIDE_FILES, database_of
 from swarm.results.headers import HEAD_BYTES, repeated_header
@@ -20,6 +20,7 @@ from swarm.results.moves import moved_files, moved_folders
 from swarm.results.planned_folder import PlannedFolder, Present, places_beside
 from swarm.results.reports import Report
 from swarm.results.save_log import BEGUN, EXTENDED, Fact, Writer, append_subject
+from swarm.results.sources import Conflict, Doubt, Place, SaveRules, Source
 from swarm.results.staging import naming
 from swarm.trees.hard_links import link_or_copy
 from swarm.trees.layout import PARENT

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from swarm.results.changes import Doubt
+from swarm.results.sources import Doubt
 from swarm.workspace.tracing.builds import absent_here
 
 

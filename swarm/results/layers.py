@@ -7,8 +7,8 @@ import itertools
 import stat
 from collections.abc import Callable, Container, Mapping
 
-from swarm.results.changes import Source
 from swarm.results.saver import Saver
+from swarm.results.sources import Source
 from swarm.results.staging import Staged
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, UPDATED, Original
 from swarm.workspace.steps import layers

@@ -12,9 +12,10 @@ from typing import Final, NamedTuple, final
 
 from swarm.formats.file_names import LocalNames, allowed_name
 from swarm.results.actions import Action, FileState, status_at
-from swarm.results.changes import Kind, Turn
+from swarm.results.changes import Kind
 from swarm.results.databases import database_of
 from swarm.results.save_log import SaveLog, Writer, version_text
+from swarm.results.sources import Turn
 
 _FOLDER: Final = os.stat_result((stat.S_IFDIR | 0o777, *[0] * 9))
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple, final
 
-from swarm.results.changes import Source
 from swarm.results.conflicts import Reason
+from swarm.results.sources import Source
 
 CONFLICTS_SHOWN_MAX: Final = 10
 

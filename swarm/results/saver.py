@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, final
 
 from swarm.formats.file_names import LocalNames
 from swarm.results.actions import Action, FileState, in_safe_order
-from swarm.results.changes import Change, Kind, Place, SaveRules, Source, Turn
+from swarm.results.changes import Change, Kind
 from swarm.results.conflicts import Judge
 from swarm.results.decisions import Decisions
 from swarm.results.durability import sync_all
@@ -26,6 +26,7 @@ from swarm.results.journal import Journal
 from swarm.results.planned_folder import PlannedFolder
 from swarm.results.reports import Report, SavedFile
 from swarm.results.save_log import Fact, SaveLog, version_text
+from swarm.results.sources import Place, SaveRules, Source, Turn
 from swarm.results.staging import StagingArea
 from swarm.results.transaction import Plan, Transaction
 from swarm.trees.hard_links import try_link

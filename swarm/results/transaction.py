@@ -18,7 +18,7 @@ from typing import Final, final
 
 from swarm.results.actions import CREATION, REPLACEMENT, Action, status_at
 from swarm.results.appending import append, appended_bytes
-from swarm.results.changes import Conflict, Kind
+from swarm.results.changes import Kind
 from swarm.results.conflicts import Reason
 from swarm.results.databases import SIDE_FILES, database_of
 from swarm.results.durability import sync_all
@@ -26,6 +26,7 @@ from swarm.results.in_use import OpenFiles
 from swarm.results.planned_folder import places_beside
 from swarm.results.reports import Report
 from swarm.results.save_log import Fact, SaveLog, version_text
+from swarm.results.sources import Conflict
 from swarm.results.staging import naming
 from swarm.trees.attributes import inherit_attributes
 from swarm.trees.changes import is_newer
@@ -99,9 +100,10 @@ class Transaction:
         if self._is_resumed or (self._is_durable and time.time() - self._plan.decided_at > _STALE_S):
             self._held = _held_among(self._plan)
         error: OSError | None = None
-        phase, has_displaced = CREATION, False
+        phase, has_displaced, unmade = CREATION, False, set[str]()
         for action in self._plan.actions:
-            if error is not None and action.displaces:
+            if error is not None and (action.displaces or os.path.dirname(action.place) in unmade):
+                unmade.add(action.place)  # a link may still have its name
                 continue
             if action.phase > phase and action.phase >= REPLACEMENT:
                 self._sync()
@@ -114,6 +116,7 @@ class Transaction:
                 return conflict
             except OSError as cause:
                 error = error or naming(cause, self._report.shown(action.place))
+                unmade.add(action.place)
             else:
                 self._done.append(action)
         if error is not None and has_displaced:

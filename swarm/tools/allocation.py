@@ -26,7 +26,7 @@ from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime.folders.entered import entered
 from swarm.home.directory import known_home
 from swarm.reservations import reserve
-from swarm.results.changes import SaveRules, Source
+from swarm.results.sources import SaveRules, Source
 from swarm.results.staging import Staged, why_not_saved
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
 from swarm.tools.commands import read_some, show_output

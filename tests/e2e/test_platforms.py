@@ -24,7 +24,7 @@ assert unread.result() == bytes(300_000)
 NODE_ONLY = r"""swarm\.(daemon|exec|marcopolo|registry|tools|net\.server|home\.guests|fleet\.restart
     |workspace\.(cache|confinement|gate|observer|opens|surroundings|tracer|tracer_process|tree|writes)
     |workspace\.folders\.(node_home|several|single|view)|cli\.node\.lending
-    |workspace\.recorder
+    |workspace\.(moved_files|recorder)
     |fleet\.(unsent_files|watched_run)
     |cli\.rain\.nodes|compat\.rain\.executor\.external|.*__main__)\b"""
 """Windows needs these only as far as other modules import them; the commands of `tools` point to WSL."""

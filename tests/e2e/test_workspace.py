@@ -24,8 +24,8 @@ import swarm
 from swarm.client.specs.program_orders import CREATED
 from swarm.errors import TaskFailed
 from swarm.exec.isolation import namespaces, sandbox
-from swarm.results.changes import Source
 from swarm.results.saver import Saver
+from swarm.results.sources import Source
 from swarm.results.staging import Staged
 from swarm.serialization.folders.directories import stage_directory
 from swarm.workspace import project

@@ -17,9 +17,9 @@ from swarm.client.management.results import CREATED, Result
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.workspaces import SessionFiles
 from swarm.exec.runtime.steps.gathered import changes_in
-from swarm.results.changes import Place, SaveRules, Source
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
+from swarm.results.sources import Place, SaveRules, Source
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import version_at
 from swarm.trees.originals import APPENDED, DELETED, REPLACED, Original, digest_and_size, pack_originals

@@ -143,9 +143,9 @@ class ReturnedFiles:
         job.mesh.in_session(partial(self._release, count))
 
     def _save(self, task: int, outputs: list[Output]) -> None:
-        from swarm.results.changes import Place, SaveRules, Source, Turn  # most futures write no file
         from swarm.results.layers import save_in_copy
         from swarm.results.saver import Saver
+        from swarm.results.sources import Place, SaveRules, Source, Turn  # most futures write no file
         from swarm.workspace.steps import layers
         from swarm.workspace.steps.records import step_records_untrusted
 

@@ -18,7 +18,7 @@ from swarm.client.management.results import CREATED, FILE, STDOUT, Result
 from swarm.core.errors import SerializationError, StorageError
 from swarm.core.ids import KEYED_HEAD_SIZE, KEYED_HEAD_START
 from swarm.formats.file_names import allowed_name
-from swarm.results.changes import Place, SaveRules, Source
+from swarm.results.sources import Place, SaveRules, Source
 from swarm.results.staging import Staged
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
 

@@ -19,7 +19,7 @@ from swarm.client.console.stderr import say_line
 from swarm.exec.isolation.open_in_children import open_in_children
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
 from swarm.home.directory import known_home
-from swarm.results.changes import Conflict, SaveRules, Source
+from swarm.results.sources import Conflict, SaveRules, Source
 from swarm.results.staging import Staged, StagingArea
 from swarm.trees.changes import nanoseconds
 from swarm.trees.descriptors import inode_of, open_inodes

@@ -21,7 +21,7 @@ from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.exec.ipc.missed_files import advice_for, misses_in
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home, known_home
-from swarm.results.changes import Doubt, SaveRules, Source, Turn
+from swarm.results.sources import Doubt, SaveRules, Source, Turn
 from swarm.results.staging import Staged, why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, digest_of

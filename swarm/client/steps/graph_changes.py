@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from swarm.client.management.result_files import file_name
 from swarm.core.ids import DIGEST_SIZE, short
-from swarm.results.changes import Source
 from swarm.results.doubts import standing_doubt
 from swarm.results.layers import stage_layers
+from swarm.results.sources import Source
 from swarm.results.staging import Staged, StagingArea
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original, link_digest
 from swarm.workspace.observations import digest_at

@@ -33,9 +33,9 @@ from swarm.exec.ipc.variables import (
 )
 from swarm.exec.runtime.current import current
 from swarm.home.directory import known_home
-from swarm.results.changes import Place, SaveRules, Source
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
+from swarm.results.sources import Place, SaveRules, Source
 from swarm.trees.originals import UNRELOCATED
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK

@@ -12,7 +12,7 @@ from swarm.client.management.results import CREATED, STDOUT, Result
 from swarm.formats import file_names
 from swarm.formats.file_names import LocalNames
 from swarm.localfiles.access import Access
-from swarm.results.changes import SaveRules
+from swarm.results.sources import SaveRules
 from swarm.serialization.folders.archives import packed_files, unpack_files
 from swarm.serialization.folders.directories import pack_directory, unpack_directory, write_mapping
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW

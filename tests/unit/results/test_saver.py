@@ -17,12 +17,12 @@ import pytest
 from swarm.home.directory import Home
 from swarm.results import in_use, transaction
 from swarm.results.appending import appended_bytes
-from swarm.results.changes import Doubt, SaveRules, Source, Turn
 from swarm.results.interrupted import complete_saves
 from swarm.results.saver import Saver
+from swarm.results.sources import Conflict, Doubt, SaveRules, Source, Turn
 from swarm.results.staging import Staged
 from swarm.serialization.folders.directories import write_mapping
-from swarm.trees.originals import DELETED, REPLACED, UPDATED, Original
+from swarm.trees.originals import APPENDED, DELETED, REPLACED, UPDATED, Original
 from tests.saving.operations import state
 
 
@@ -171,6 +171,16 @@ def test_a_file_that_changes_between_the_decision_and_the_action_stays():
     saver = Saver(Path(), print, SaveRules(before_change=lambda path: path.write_text("mine")), Home())
     save({"a": "new"}, {"a": given("a"), "b": given("b", DELETED)}, saver)
     assert texts() == {"a": "mine", "a.t": "new", "b": "mine"}
+
+
+def test_a_strict_save_that_loses_a_race_for_a_name_changes_nothing():
+    write_mapping({"old": "1"}, Path())
+    rules = SaveRules(is_strict=True, before_change=lambda _path: Path("z").write_text("mine"))
+    files, originals = {"a.log": "row", "b/c": "2", "old": "3", "z": "4"}, {"old": given("old")}
+    originals["a.log"] = Original(b"", 0, APPENDED)
+    with pytest.raises(Conflict, match="z"):
+        save(files, originals, Saver(Path(), print, rules, Home()), is_forced="a.log".__eq__)
+    assert state(Path()) == {"old": ("1", False), "z": ("mine", False)}
 
 
 def failing(monkeypatch, name, error):

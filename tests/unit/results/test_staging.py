@@ -15,8 +15,8 @@ import pytest
 from swarm.adapter.returned_files import save_files
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.errors import SwarmError
-from swarm.results.changes import Source
 from swarm.results.saver import Saver
+from swarm.results.sources import Source
 from swarm.results.staging import Staged, StagingArea
 from swarm.serialization.folders.directories import pack_directory, write_mapping
 from swarm.trees.originals import APPENDED, DELETED, Original, digest_and_size

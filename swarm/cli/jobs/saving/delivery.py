@@ -32,7 +32,7 @@ from swarm.client.management.results import (
 )
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
-from swarm.results.changes import SaveRules
+from swarm.results.sources import SaveRules
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.walk import listed as listed_names
 

@@ -14,9 +14,9 @@ from swarm.client.management.result_files import file_name, output_path, stage_r
 from swarm.client.management.results import CREATED, Result
 from swarm.core.ids import short
 from swarm.home.directory import Home
-from swarm.results.changes import Place, SaveRules, Source, Turn
 from swarm.results.doubts import standing_doubt
 from swarm.results.saver import Saver
+from swarm.results.sources import Place, SaveRules, Source, Turn
 from swarm.results.staging import Staged
 from swarm.trees.changes import version_at
 from swarm.trees.layout import PARENT, Layout, from_result_name, is_within

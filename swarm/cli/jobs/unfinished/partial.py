@@ -19,7 +19,7 @@ from swarm.client.management.result_files import file_name, writing_into
 from swarm.client.management.results import open_snapshot
 from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.home.directory import write_private
-from swarm.results.changes import Source
+from swarm.results.sources import Source
 from swarm.results.staging import Staged
 from swarm.trees.changes import version_of
 from swarm.trees.walk import listed

@@ -17,9 +17,9 @@ from swarm.exec.ipc.environment import IMPORT_FOLDERS_VARIABLE, attached, descri
 from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.results.changes import Place, SaveRules, Source
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
+from swarm.results.sources import Place, SaveRules, Source
 from swarm.serialization.folders.archives import unpack_files
 from swarm.trees.walk import listed
 from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW
