@@ -5,6 +5,7 @@ import pickle
 import re
 import shutil
 import sys
+import time
 
 import pytest
 
@@ -193,6 +194,9 @@ def test_a_half_saved_map_is_completed_with_each_append_once(stored):
     job = wait_for(lambda: [job for job in node.ask("jobs") if job["name"] == "half_saved"], 60)[0]["job"]
     with recorder.own_folder() as folder:
         shutil.copytree(node.host.folder / "half_saved", folder)
+        # Copies have a new ctime, so they would count as changed by the user since the submission.
+        destination = node.home.destinations / f"{job}.json"
+        destination.write_text(json.dumps(read(destination) | {"submitted_at": time.time()}))
         before = files_in(folder)
         assert sorted(before["moved.log"].split()) == ["saved1", "saved2", "start"]
 
