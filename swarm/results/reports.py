@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple, final
@@ -47,15 +48,15 @@ class Report:
         self.lines: Final[list[str]] = []
         self.saved: Final[list[SavedFile]] = []
         self._root = root
-        self._top = Path(top)
+        self._top = top
+        self._prefix = os.path.join(top, "")
         self._sources = sources
         self._conflict_count = 0
         self._doubt_folders: set[Path] = set()
 
     def shown(self, place: str) -> Path:
         """Return a real path as the user knows it."""
-        path = Path(place)
-        return self._root / path.relative_to(self._top) if path.is_relative_to(self._top) else path
+        return self._root if place == self._top else self._root / place.removeprefix(self._prefix)
 
     def note(self, name: str, place: str, is_new: bool) -> None:
         """Take that something is saved under its own name."""
