@@ -147,6 +147,19 @@ def test_too_many_known_items_are_refused_before_they_are_listed(mesh, work, ite
         mesh.run_graph(graph)
 
 
+def test_an_endless_generator_is_stopped_and_another_sees_the_folder(mesh):
+    def endless():
+        yield from itertools.count()
+
+    def lines():
+        yield from Path("list").read_text().split()
+
+    with pytest.raises(swarm.TaskError, match="250,000 items"):
+        mesh.run_graph(chain(endless, str)).result(120)
+    Path("list").write_text("a b")
+    assert mesh.run_graph(chain(lines, str.upper)).result(60) == ["A", "B"]
+
+
 def test_too_many_pairs_of_a_file_and_a_value_are_refused(mesh):
     for number in range(300):
         Path(f"{number}.txt").touch()

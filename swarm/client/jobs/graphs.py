@@ -38,7 +38,7 @@ from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.reruns import script_attempt
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
-from swarm.client.specs.local_inputs import INPUT_FILE_SIZE_MAX
+from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.pickling.snapshots import Batch
 from swarm.client.specs.sendable import checked_text, readable, shown
@@ -56,6 +56,7 @@ from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import ALLOWS_FAILURE, DIGEST_KEY
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
     import networkx
@@ -254,9 +255,9 @@ def _linked(
     used = nodes_used(work, works)
     with naming_task(task.key):
         waits = fan_outs.waits_of(task, used)
-        return (
-            fan_outs.template_of(task, work, waits, used) if fan_outs.is_template(task) else (work, waits, -1)
-        )
+        if fan_outs.is_template(task):
+            return fan_outs.template_of(task, work, waits, used)
+        return fan_outs.bounded(task, work), waits, -1
 
 
 def _describe(job: ClientJob, plan: GraphPlan, allows_failure: bool) -> None:
@@ -452,11 +453,11 @@ def _of_replay(attributes: Mapping[str, Any], options: dict[str, Any]) -> Call:
     return call_of(replay, (options["name"], attributes["duration_s"], sizes, *inputs), {}, options)
 
 
-def _inputs_of(attributes: Mapping[str, Any], folder: Path, key: str) -> dict[str, bytes | ResultOf]:
+def _inputs_of(attributes: Mapping[str, Any], folder: Path, key: str) -> dict[str, bytes | Reference]:
     return {path: _source(value, folder, key) for path, value in attributes.get("inputs", {}).items()}
 
 
-def _source(value: object, folder: Path, key: str) -> bytes | ResultOf:
+def _source(value: object, folder: Path, key: str) -> bytes | Reference:
     from swarm.client.jobs.graph_import import input_source
 
     kind, name, output = input_source(value, key)
@@ -466,12 +467,12 @@ def _source(value: object, folder: Path, key: str) -> bytes | ResultOf:
         return checked_text(name, "the text").encode()
     path = folder / name
     try:
-        if path.stat().st_size > INPUT_FILE_SIZE_MAX:
-            raise ConfigError(f"the input file {path} is larger than {INPUT_FILE_SIZE_MAX} bytes")
-        return path.read_bytes()
+        if path.stat().st_size <= INLINE_SIZE_MAX:
+            return path.read_bytes()
     except (OSError, ValueError) as error:  # ValueError: a name that no file can have
         reason = getattr(error, "strerror", None) or error
         raise ConfigError(f"cannot read the input file {str(path)!r}: {reason}") from None
+    return read_input(path)
 
 
 def import_function(text: str, folder: Path) -> Any:

@@ -55,6 +55,9 @@ packages, its job, so that no other shares their executors, and the name of its 
 PASSES_FILES_VARIABLE: Final = "SWARM_PASSES_FILES"
 """Not empty in a graph whose tasks return what they write as layers (`swarm.wire.step_outputs`)."""
 
+FANS_OUT_VARIABLE: Final = "SWARM_FANS_OUT"
+"""The name of a generator task whose items make a fan-out. It is stopped at the limit of that."""
+
 UNCHECKED_VARIABLE: Final = "SWARM_UNCHECKED"
 """Is set for a script under ``--unchecked``: its graphs need no trace."""
 

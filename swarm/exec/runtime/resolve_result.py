@@ -6,11 +6,13 @@ the generator does with it later changes neither.
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
 
+from swarm.exec.ipc.variables import FANS_OUT_VARIABLE
 from swarm.exec.runtime.calls.event_loops import run_coroutine
 from swarm.serialization.serialize import dump_value, load_value
 
@@ -33,6 +35,7 @@ def unfold(result: Any, name: str, tell_item: TellItem | None) -> Any:
 
     Raises:
         SerializationError: an item cannot travel.
+        AttemptFailed: there are too many for the fan-out that follows the task.
         BaseException: whatever the function raises while it goes on.
     """
     if isinstance(result, CoroutineType):
@@ -51,10 +54,15 @@ class _Items:
     def __init__(self, name: str, tell_item: TellItem) -> None:
         self._name = name
         self._tell_item = tell_item
+        self._fans_out = os.environ.get(FANS_OUT_VARIABLE) == name
         self.found: list[Any] = []
 
     def add(self, item: Any) -> None:
         number = len(self.found)
+        if self._fans_out:
+            from swarm.exec.runtime.item_limit import check_item_count  # most executors never need it
+
+            check_item_count(number + 1, self._name)
         data, encoding, _ = dump_value(item, f"item {number} of {self._name!r}")
         self._tell_item(number, encoding, data)
         self.found.append(item if type(item) in _UNCHANGING else load_value(data, encoding))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
@@ -9,10 +10,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.client.jobs.building.item_attributes import listed, patterns_of, values_of
 from swarm.client.jobs.futures import Future
+from swarm.client.specs.environments import with_variables
 from swarm.client.specs.groups import Group, Members
 from swarm.client.specs.options import changed, make_options
 from swarm.client.specs.tasks import Call, Program, numbered
 from swarm.core.errors import GraphError
+from swarm.exec.ipc.variables import FANS_OUT_VARIABLE
 from swarm.exec.runtime.steps import splitting
 from swarm.wire.fan_outs import (
     COLUMNS_MAX,
@@ -101,6 +104,16 @@ class GraphFanOuts:
     def is_chained(self, task: GraphTask) -> bool:
         """Return whether some tasks follow single items of a node."""
         return task.key in self._are_split
+
+    def bounded(self, task: GraphTask, work: Call | Program) -> Call | Program:
+        """Return the work of a node that is no template. A generator whose items are split may be endless."""
+        if task.key not in self._are_split or not isinstance(work, Call):
+            return work
+        if not (inspect.isgeneratorfunction(work.function) or inspect.isasyncgenfunction(work.function)):
+            return work
+        given = work.options.environment or self._builder.environment
+        environment = with_variables(given, {FANS_OUT_VARIABLE: task.name()}, self._job)
+        return replace(work, options=changed(work.options, environment=environment))
 
     def waits_of(self, task: GraphTask, used: Mapping[Hashable, bool]) -> Sources:
         """Return what a node waits for, and let the nodes before it stand for what it gets of them.

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from swarm.exec.ipc.step_orders import ItemRow
 from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.failures import sendable
+from swarm.exec.runtime.item_limit import check_item_count
 from swarm.wire.fan_outs import ITEMS_MAX, SPLIT_OUTPUTS, packed_table
 from swarm.wire.messages import INLINE_SIZE_MAX
 from swarm.workspace.steps.wildcards import matches
@@ -138,13 +139,11 @@ def concatenate(keys: list[Any] | int, results: Sequence[Any]) -> bytes:
 
 def _limited(value: Iterable[Any], source: str) -> list[Any]:
     try:
-        is_too_long = isinstance(value, Sized) and len(value) > ITEMS_MAX
+        check_item_count(len(value) if isinstance(value, Sized) else 0, source)
     except OverflowError:  # a range may be longer than a length
-        is_too_long = True
-    items = [] if is_too_long else list(itertools.islice(value, ITEMS_MAX + 1))
-    if is_too_long or len(items) > ITEMS_MAX:
-        why = f"{source!r} has more than {ITEMS_MAX:,} items, which is the limit of a fan-out"
-        raise wrong(sendable(f"{why}; let each item be a list of several"))
+        check_item_count(ITEMS_MAX + 1, source)
+    items = list(itertools.islice(value, ITEMS_MAX + 1))
+    check_item_count(len(items), source)
     return items
 
 
