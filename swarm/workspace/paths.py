@@ -11,9 +11,9 @@ import pickle
 import re
 import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import IO, Final, final
 
 from swarm.trees.layout import FOLDERS_VARIABLE, optional
 
@@ -104,6 +104,18 @@ def _has_content(status: os.stat_result) -> bool:
     return getattr(status, "st_blocks", 1) > 0 or not status.st_size
 
 
+def _pieces_of_text(file: IO[bytes]) -> Iterator[bytes]:
+    """Yield a file in pieces that end where no path goes on. JSON may be one line of any length."""
+    rest: list[bytes] = []
+    while piece := file.read(_PIECE_BYTES):
+        end = max(piece.rfind(b"\n"), piece.rfind(b'"')) + 1
+        if end:
+            yield b"".join([*rest, piece[:end]])
+            rest.clear()
+        rest.append(piece[end:])
+    yield b"".join(rest)
+
+
 @final
 class Relocation:
     """Replaces the paths of one folder by those of another.
@@ -157,7 +169,7 @@ class Relocation:
             draft = path.with_name(os.urandom(8).hex())
             try:
                 with draft.open("xb") as copy:
-                    copy.writelines(self.text(line.decode()).encode() for line in file)
+                    copy.writelines(self.text(piece.decode()).encode() for piece in _pieces_of_text(file))
             except UnicodeError:  # a binary format may have the lengths of its strings
                 draft.unlink()
             else:

@@ -82,13 +82,14 @@ KINDS = {
     "submitted-graph": ["swarm submit graph.py"],
     "workflow": ["swarm submit flow.toml"],
     "map": ["swarm map --range 1 -- python3 work.py"],
+    "map-with": ["swarm map WITH --range 1 -- python3 work.py"],
     "future": ["python future.py"],
     "submitted-future": ["swarm submit future.py"],
     "pool": ["swarm python --remote --unchecked pool.py"],
 }
 DETACHED = {"script": "work.py", "workflow": "flow.toml"}
 for _kind, _file in DETACHED.items():
-    KINDS[f"attach-{_kind}"] = [f"swarm submit --detach {_file}", "swarm attach JOB"]
+    KINDS[f"attach-{_kind}"] = [f"swarm submit --detach WITH {_file}", "swarm attach JOB"]
 KINDS["results-script"] = [*KINDS["script"], "swarm results JOB --save ../saved"]
 for _kind in ("workflow", "map"):
     KINDS[f"results-{_kind}"] = [
@@ -179,7 +180,8 @@ class House(Boards):
 
     def measure(self, line: str) -> tuple[Peaks, str]:
         """Run a command in the project; return the peaks, and its last line if it has failed."""
-        program, *words = line.replace("JOB", self.job).split()
+        sent = [f"--with={path.name}" for path in self.work.glob("*.bin")]
+        program, *words = line.replace("JOB", self.job).replace("WITH", " ".join(sent)).split()
         words = [self.client.python, *(["-m", "swarm"] if program == "swarm" else []), *words]
         peaks = Peaks([self.laptop.pid, self[0].node.pid])
         process = self.client.spawn("sh", "-c", 'cd work; exec "$@" >../said 2>&1', "sh", *words)

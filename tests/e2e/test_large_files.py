@@ -87,6 +87,13 @@ def test_commands_and_their_results_save_a_file_in_pieces(work):
         check_streamed("-m", "swarm", "results", job, *options, "../saved", place="../saved")
 
 
+def test_a_workflow_sends_its_input_in_pieces():
+    with Path("../input").open("wb") as file:
+        file.truncate(SIZE)
+    Path("flow.toml").write_text('[[tasks]]\nid = "copy"\ncommand = "cat > large"\nstdin = "file:../input"\n')
+    check_streamed("-m", "swarm", "submit", "flow.toml")
+
+
 def test_a_map_prints_in_pieces():
     check_streamed(
         "-m", "swarm", "map", "--range", "1", "--", "sh", "-c", f"head -c {SIZE} /dev/zero", place=".."

@@ -89,7 +89,8 @@ class RecordCheck:
         records = {id(run.task.record): run.task.record for run in runs if run.task.record}
         environment = job.builder.environment
         layers = job.builder.folder_layers(environment) if job.builder.folder_layers else []
-        self.indexes = [index_of(layer_untrusted(layer.read())) for layer in layers]
+        sources = [layer.data if layer.file is None else Path(layer.file.path) for layer in layers]
+        self.indexes = [index_of(layer_untrusted(source)) for source in sources]
         self._settings = SettingsCheck(mesh, records.values(), environment)
         self._identity = workspace_in(environment)
         self._saved_by_update = updated.own if updated else set()

@@ -69,7 +69,7 @@ from swarm.exec.ipc.variables import (
 from swarm.packages import catalog
 from swarm.results.interrupted import complete_saves
 from swarm.serialization.folders.archives import packed_files
-from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
+from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in_file
 from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules
 from swarm.trees.layout import Layout
@@ -567,8 +567,8 @@ def _needs_of(selection: Selection) -> str:
         with contextlib.suppress(OSError):
             found |= needs_of_source(path.read_bytes(), prefix=LAZY)
     for path in [path for path in selection.files.values() if path.suffix in _PICKLES][:_PICKLES_MAX]:
-        with contextlib.suppress(OSError):  # it is only searched, and perhaps never loaded
-            found |= {OPTIONAL + need for need in needs_in(path.read_bytes()) if need[0].isalpha()}
+        with contextlib.suppress(OSError), path.open("rb") as file:  # it may never be loaded
+            found |= {OPTIONAL + need for need in needs_in_file(file) if need[0].isalpha()}
     return " ".join(sorted(found))
 
 

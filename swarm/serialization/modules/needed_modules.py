@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import dis
 import functools
+import io
 import os
 import pickle
 import re
@@ -18,7 +19,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType
-from typing import Final
+from typing import IO, Final
 
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 
@@ -46,6 +47,13 @@ def needs_in(data: bytes) -> set[str]:
     if b"swarm://" in data:
         found.add(OPTIONAL + "fsspec")
     return set(filter(is_foreign, found))
+
+
+def needs_in_file(file: IO[bytes]) -> set[str]:
+    """Do :func:`needs_in` for a file of any size; raises OSError."""
+    start = file.read(_END_BYTES)
+    file.seek(max(file.seek(0, io.SEEK_END) - _END_BYTES, len(start)))
+    return needs_in(start + file.read(_END_BYTES))
 
 
 def with_needs(data: bytes, needs: Iterable[str]) -> bytes:

@@ -18,7 +18,7 @@ from swarm.exec.runtime.start_errors import is_shortage, why_not_started
 from swarm.serialization.serialize import load_value
 from swarm.validators import Script, equal
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.facts import Output, digest_of
+from swarm.wire.facts import Output, digest_of_file
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, ENCODING_STEP
 from swarm.wire.validation import DIFFERENT, EQUAL, UNDECIDED, verdict_output
 from swarm.workspace.steps.layers import as_archive, combined, layer_untrusted
@@ -39,7 +39,10 @@ def run_comparison(payload: bytes, inputs: list[TaskInput], folder: Path) -> lis
     order: Any = unpack_untrusted(payload)
     packed, count, keys, attempts, durations_s = order
     try:
-        sides = [_with_files(inputs[:count]), _with_files(inputs[count : 2 * count])]
+        sides = [
+            _with_files(inputs[:count], folder / "1.tar"),
+            _with_files(inputs[count : 2 * count], folder / "2.tar"),
+        ]
         comparer = load_value(packed[1:], packed[0]) if packed else equal
         is_check = keys[0] == keys[1]
         program = (comparer.init if is_check else comparer.compare) if isinstance(comparer, Script) else None
@@ -55,15 +58,18 @@ def run_comparison(payload: bytes, inputs: list[TaskInput], folder: Path) -> lis
     return [verdict_output(keys[0], keys[1], verdict, sendable(" ".join(message.split())[:MESSAGE_MAX]))]
 
 
-def _with_files(outputs: list[TaskInput]) -> list[TaskInput]:
+def _with_files(outputs: list[TaskInput], archive: Path) -> list[TaskInput]:
     """Return the outputs of a run, with one directory of its other files in place of a step's last two."""
     if outputs[-1].encoding != ENCODING_STEP:
         return outputs
     *own, layer, _records = outputs
     declared = {output.digest for output in own}
     changes = [change for change in layer_untrusted(layer.source()) if change.digest not in declared]
-    archive = b"".join(as_archive(combined(changes)))
-    return [*own, TaskInput([digest_of(archive), ENCODING_DIRECTORY, archive, None], Path())]
+    with archive.open("w+b") as file:
+        file.writelines(as_archive(combined(changes)))
+        file.seek(0)
+        digest = digest_of_file(file)
+    return [*own, TaskInput([digest, ENCODING_DIRECTORY, None, archive.name], archive.parent)]
 
 
 def _call(compare: Any, firsts: list[TaskInput], seconds: list[TaskInput]) -> int:
