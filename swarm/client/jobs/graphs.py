@@ -46,7 +46,6 @@ from swarm.client.specs.tasks import (
     Call,
     Preset,
     Program,
-    ResultOf,
     call_of,
     program,
     result_of,
