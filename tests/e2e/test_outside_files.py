@@ -148,7 +148,7 @@ def test_a_write_is_lost_unless_only_the_nodes_have_its_folder(both):
 def test_a_file_that_others_write_outside_is_not_blamed_on_the_task(both):
     laptop, owner = both
     write({owner / "logs/old": ""})
-    line = "echo begun >&2; until [ -e ~/logs/other ]; do sleep 0.1; done; : {}"
+    line = "[ -e ~/logs/other ]; echo begun >&2; until [ -e ~/logs/other ]; do sleep 0.1; done; : {}"
     process = laptop.start("map", "--range=1", "--", "sh", "-c", line)
     assert any("begun" in text for text in process.stderr)
     (owner / "logs/other").touch()
