@@ -26,6 +26,8 @@ from tests.netns.boards import Boards
 PEAK_MB_MAX = 200
 MB = 1_000_000
 CHANGES = ("read", "new", "edit", "append", "rename")
+REPEATABLE = ["read", "new"]
+"""The changes of work that is retried, which must find its inputs again."""
 ROLES = ("command", "daemons", "executors", "watchers", "scripts")
 
 WORK = """
@@ -227,7 +229,8 @@ def main() -> None:
     print(f"{'peaks in MB':44}{''.join([f'{role:>10}' for role in ROLES])}")
     is_well = True
     for kind in options.kinds:
-        with House(options.megabytes, options.changes, options.python) as house:  # so stores begin empty
+        changes = REPEATABLE if kind.startswith("retry") else options.changes
+        with House(options.megabytes, changes, options.python) as house:  # so stores begin empty
             house.start()
             is_well &= run_kind(house, KINDS[kind])
     sys.exit(not is_well)
