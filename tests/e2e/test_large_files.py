@@ -73,7 +73,9 @@ def check_streamed(*words, place="."):
 
 
 @pytest.mark.parametrize("kind", ["graph", "future"])
-@pytest.mark.parametrize("runner", [[], ["-m", "swarm", "submit"]], ids=["python", "submit"])
+@pytest.mark.parametrize(
+    "runner", [[], pytest.param(["-m", "swarm", "submit"], marks=pytest.mark.gate)], ids=["python", "submit"]
+)
 def test_a_program_saves_a_file_in_pieces(runner, kind):
     check_streamed(*runner, "program.py", kind)
 

@@ -97,7 +97,7 @@ class House(Boards):
 
 
 def shared_memory_of(node):
-    return Path(f"/proc/{node.pid}/root/dev/shm")
+    return Path("/proc", str(node.pid), "root", "dev/shm")
 
 
 @pytest.fixture(scope="module")
@@ -156,7 +156,7 @@ def test_a_pool_keeps_such_a_call_at_home(board):
     assert "'data/a.txt' would not return" in errors
 
 
-@pytest.mark.parametrize("kind", ["script", "graph"])
+@pytest.mark.parametrize("kind", ["script", "graph", "future"])
 def test_what_may_be_in_an_archive_is_kept(board, kind):
     code, _, errors = finished(board.begin(KINDS[kind], MOVES["archive"]), 120)
     assert (code, board.copies()) == (0, KEPT), errors
