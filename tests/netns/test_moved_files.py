@@ -156,7 +156,7 @@ def test_a_pool_keeps_such_a_call_at_home(board):
     assert "'data/a.txt' would not return" in errors
 
 
-@pytest.mark.parametrize("kind", ["script", "graph", "future"])
+@pytest.mark.parametrize("kind", ["script", "graph", "future", "script's future", "script's graph"])
 def test_what_may_be_in_an_archive_is_kept(board, kind):
     code, _, errors = finished(board.begin(KINDS[kind], MOVES["archive"]), 120)
     assert (code, board.copies()) == (0, KEPT), errors

@@ -21,6 +21,7 @@ from swarm.client.jobs.task_errors import unsaved_error
 from swarm.client.specs.allowed_misses import refuse_faults
 from swarm.client.specs.environments import with_variables
 from swarm.client.specs.parts import Data, Inputs
+from swarm.core.ids import short
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
 from swarm.wire.facts import Output, completion_untrusted
 from swarm.wire.step_outputs import has_step_outputs
@@ -143,6 +144,7 @@ class ReturnedFiles:
         job.mesh.in_session(partial(self._release, count))
 
     def _save(self, task: int, outputs: list[Output]) -> None:
+        from swarm.results.doubts import standing_doubt
         from swarm.results.layers import save_in_copy
         from swarm.results.saver import Saver
         from swarm.results.sources import Place, SaveRules, Source, Turn  # most futures write no file
@@ -156,13 +158,14 @@ class ReturnedFiles:
             self._behind_saved |= _reachable(task, self._children, self._behind_saved)
         files = layers.combined(layers.layer_untrusted(layer))
         label = self._job.task_name(task)
+        doubt = standing_doubt(record.doubts, self._own.root, short(self._job.job))
 
         def has_seen(other: Turn) -> bool:
             is_later = task >= self._task_counts[other.task]
             return is_later or other.task in _reachable(task, self._parents, set())
 
         def source_of(staged: Staged) -> Source:
-            return Source(staged, label, str(task), Turn("", task), has_seen=has_seen)
+            return Source(staged, label, str(task), Turn("", task), has_seen=has_seen, doubt=doubt)
 
         with self._saving:
             rules = SaveRules(Place.COPY, reports_updates=True)

@@ -24,6 +24,7 @@ from swarm.client.specs.allowed_misses import allows_missing, may_miss
 from swarm.client.steps.graph_changes import GraphFolder, save_steps
 from swarm.client.steps.results import LayerFreed, StepResults
 from swarm.core.errors import GraphError, SwarmError
+from swarm.core.ids import short
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
 from swarm.exec.ipc.variables import (
     ALLOW_MISSING_VARIABLE,
@@ -33,6 +34,7 @@ from swarm.exec.ipc.variables import (
 )
 from swarm.exec.runtime.current import current
 from swarm.home.directory import known_home
+from swarm.results.doubts import standing_doubt
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
 from swarm.results.sources import Place, SaveRules, Source
@@ -170,7 +172,12 @@ class FileSaver:
             for name, parts in files.items()
             if parts[0].kind == TAIL or self._saved.get(name, (0, 0)) <= parts[0].order
         }
-        save_in_copy(self._saver, current, lambda staged: Source(staged, "graph", new[0].save_key))
+        runs = [run for step in new for run in self._results.records(step)]
+        doubts = {program: text for run in runs for program, text in run.doubts.items()}
+        doubt = standing_doubt(doubts, self._root, short(self._job))
+        save_in_copy(
+            self._saver, current, lambda staged: Source(staged, "graph", new[0].save_key, doubt=doubt)
+        )
         for name, parts in files.items():
             self._saved[name] = max(parts[-1].order, self._saved.get(name, (0, 0)))
 
