@@ -223,7 +223,7 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         for path in node.home.root.glob(f"folders/*/{name}")
     }
     recorder.join(node.home.root, "--tag gate=open")
-    check_archives_checkpoints_and_actors(node, monkeypatch)
+    check_archives_checkpoints_and_actors(release, node, monkeypatch)
     if release in RELEASES[2:]:
         check_files_schedules_services_and_lasting_folders(release, node, before)
     if release in RELEASES[3:]:
@@ -244,16 +244,23 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
     check_quorums(node)  # last, since it adds a node
 
 
-def check_archives_checkpoints_and_actors(node, monkeypatch):
+def check_archives_checkpoints_and_actors(release, node, monkeypatch):
     home, session = node.home.root, read(node.host.folder / "facts.json")["session"]
     monkeypatch.setenv("SWARM_HOME", str(home))
 
     with swarm.connect() as mesh:
         early, gated = (mesh.borrow(shared) for shared in pickle.loads(bytes.fromhex(session["futures"])))
-        assert (early.result(timeout=60), gated.result(timeout=60)) == (bytes(5000), 5000)
+        assert early.result(timeout=60) == bytes(5000)
+        # In the home of 0.10.0, this call lacks an input of its dead client. That release waits too.
+        waiting = int(release.name == "0.10.0")
+        if waiting:
+            reason = "no running node has an input of task 'len'"
+            wait_for(lambda: any(reason in job["reason"] for job in node.ask("jobs")), 60, "the reason")
+        else:
+            assert gated.result(timeout=60) == 5000
         assert mesh.get_actor("visits").add().result(timeout=60) == 41, "it restarts from its constructor"
     counts = [(job["tasks"]["total"], job["tasks"]["done"]) for job in node.ask("jobs")]
-    assert (session["tasks"], session["tasks"]) in counts, "the checkpoint counts the tasks that it forgot"
+    assert (session["tasks"], session["tasks"] - waiting) in counts, "the checkpoint counts forgotten tasks"
 
     archived = job_named(node, "archived")
     assert (archived["state"], archived["attempts"]) == ("done", 2)
