@@ -43,9 +43,9 @@ def check_custody(custody: Custody) -> None:
     for job_id, told in custody._told.items():
         for node in told:
             assert job_id in jobs, "C1: somebody is told of a job that is not here"
-            assert node in jobs[job_id].records, "C1: who is told is no keeper"
+            assert node in jobs[job_id].replicas.holdings, "C1: who is told is no keeper"
     for job_id in custody._withheld:
-        assert jobs[job_id].verdict, "C2: an end is withheld before there is one"
+        assert jobs[job_id].end.verdict, "C2: an end is withheld before there is one"
 
 
 def check_scheduler(scheduler: Scheduler) -> None:
@@ -80,7 +80,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
 def check_job(job: Job) -> None:
     """Audit J1 to J5 of one job."""
     counts = [0, 0, 0, 0, 0, 0]
-    running, attempts = 0, job.forgotten[2]
+    running, attempts = 0, job.checkpoints.forgotten[2]
     untold: dict[int, int] = {}
     for fanout in job.backlog:
         for index in fanout.dependents[fanout.position :]:
@@ -89,15 +89,19 @@ def check_job(job: Job) -> None:
             )
     for task in job.tasks.read(job.tasks.indexes()):
         attempts += task.attempts
-        counts[task.state] += 0 if task.index in job.groups else 1
+        counts[task.state] += 0 if task.index in job.groups.by_task else 1
         running += 1 if task.running else 0
         _check_task(job, task, untold.get(task.index, 0))
-    assert counts[DONE] == job.done, f"J5: {counts[DONE]} done, counted {job.done}"
-    assert counts[FAILED] == job.failed, f"J5: {counts[FAILED]} failed, counted {job.failed}"
-    assert counts[CANCELLED] == job.cancelled, f"J5: {counts[CANCELLED]} cancelled, counted {job.cancelled}"
-    assert counts[READY] == job.ready_count, f"J5: {counts[READY]} ready, counted {job.ready_count}"
-    assert running == job.running, f"J5: {running} running, counted {job.running}"
-    assert attempts == job.attempts, f"J5: {attempts} attempts, counted {job.attempts}"
+    assert counts[DONE] == job.counters.done, f"J5: {counts[DONE]} done, counted {job.counters.done}"
+    assert counts[FAILED] == job.counters.failed, (
+        f"J5: {counts[FAILED]} failed, counted {job.counters.failed}"
+    )
+    assert counts[CANCELLED] == job.counters.cancelled, (
+        f"J5: {counts[CANCELLED]} cancelled, counted {job.counters.cancelled}"
+    )
+    assert counts[READY] == job.counters.ready, f"J5: {counts[READY]} ready, counted {job.counters.ready}"
+    assert running == job.counters.running, f"J5: {running} running, counted {job.counters.running}"
+    assert attempts == job.counters.attempts, f"J5: {attempts} attempts, counted {job.counters.attempts}"
 
 
 def _check_task(job: Job, task: Task, waiting: int) -> None:
@@ -111,7 +115,7 @@ def _check_task(job: Job, task: Task, waiting: int) -> None:
         assert waiting == 0, f"J2: task {task.index} is ready and waits"
     if task.state == WAITING:
         assert waiting > 0, f"J2: task {task.index} waits for nothing"
-    if task.index in job.groups and task.state == DONE and task.is_consuming():
+    if task.index in job.groups.by_task and task.state == DONE and task.is_consuming():
         assert not any([job.tasks.state_of(one) != DONE for one in producers_of(task)]), (
             f"J4: group {task.index} holds a member that is not done"
         )
@@ -119,7 +123,7 @@ def _check_task(job: Job, task: Task, waiting: int) -> None:
     for dependent in task.dependents:
         if (
             job.tasks[dependent].is_consuming()
-            if dependent in job.groups
+            if dependent in job.groups.by_task
             else job.tasks.state_of(dependent) < DONE
         ):
             left += 1

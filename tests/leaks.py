@@ -34,7 +34,7 @@ from swarm.exec.isolation.sandbox import TEMPORARY
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
 from swarm.net.transfer.partial_downloads import DRAFT_PREFIX
-from swarm.scheduler.jobs.job import VERDICTS
+from swarm.scheduler.jobs.state.end import VERDICTS
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.wire.files import BLOCKS_PREFIX
 from tests.mesh_processes import read_log, wait_for

@@ -46,7 +46,7 @@ class Placing(Observer):
     ) -> None:
         workers = [worker for node, worker in dispatcher.workers.items() if node in self._hosts]
         workers.sort(key=lambda worker: self._hosts[worker.node])
-        jobs = [job for job in jobs if job.has_all_parts() and not (job.verdict or job.is_complete())]
+        jobs = [job for job in jobs if job.parts.has_all() and not (job.end.verdict or job.is_complete())]
         for ended in [job for job in policies if job not in jobs]:
             del policies[ended]
         widest = max([worker.cores for worker in workers], default=-1.0)
@@ -95,7 +95,7 @@ class Placing(Observer):
 
 def _fits(job: Job, cores: float) -> bool:
     """Return whether no unfinished task of a job needs more cores than these."""
-    if all([options.cpus <= cores for options in job.classes]):
+    if all([options.cpus <= cores for options in job.classes.by_options]):
         return True
     unfinished = [index for index, state in enumerate(job.tasks.states()) if state != task_states.DONE]
     return all([job.tasks[index].spec.options.cpus <= cores for index in unfinished])

@@ -40,7 +40,9 @@ class Stage:
                 self.draining.remove(index)
             elif leader is not None and not any([one.queue for one in host.executors.values()]):
                 term = leader.scheduler.term
-                is_read = not (term.is_collecting or any([job.is_loading for job in term.jobs.values()]))
+                is_read = not (
+                    term.is_collecting or any([job.pause.is_loading for job in term.jobs.values()])
+                )
                 alone = only_on(host.node_id, term.jobs, term.workers)
                 if is_read and alone["is_known"] and not (alone["results"] or alone["records"]):
                     self.draining.remove(index)

@@ -138,7 +138,9 @@ def has_told(
         clients: how many are attached.
     """
     if election.is_leader():
-        return not scheduler.is_collecting and not any([job.is_withheld for job in scheduler.jobs.values()])
+        return not scheduler.is_collecting and not any(
+            [job.end.is_withheld for job in scheduler.jobs.values()]
+        )
     if not election.leader():
         return not clients and not core.may_report
     return not core.may_report and election.stamp() > reported

@@ -94,9 +94,9 @@ class Background(Part):
     def _is_busy(self) -> bool:
         """Return whether a job runs, other than a script that waits for one of its graphs to be loaded."""
         jobs = self.term.jobs.values()
-        waiting = [job.meta.get("parent") for job in jobs if job.is_loading and "parent" in job.meta]
-        running = (job for job in jobs if not (job.verdict or job.is_loading))
-        return any("script" not in job.meta or short(job.job) not in waiting for job in running)
+        waiting = [job.meta.script_name for job in jobs if job.pause.is_loading]
+        running = (job for job in jobs if not (job.end.verdict or job.pause.is_loading))
+        return any(not job.meta.has_script or short(job.job) not in waiting for job in running)
 
     def _step(self, job: JobId) -> int:
         work = self._work[job]

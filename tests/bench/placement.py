@@ -56,7 +56,7 @@ def decisions_per_s(count: int, shape: str) -> tuple[float, float]:
     outputs = [Output(bytes(16), size, 0, bytes(size) if size < 1000 else None)]
     events: list[tuple[float, bytes, int, int, float]] = []  # when, node, task, attempt (0: a copy), run time
     now = spent_s = 0.0
-    while job.done < count:
+    while job.counters.done < count:
         copies, ended = [], []
         while events and events[0][0] <= now:
             _, node, index, attempt, took_s = heapq.heappop(events)
@@ -75,7 +75,7 @@ def decisions_per_s(count: int, shape: str) -> tuple[float, float]:
                     heapq.heappush(events, (now + took_s, effect.peer, row[1], row[2], took_s))
                 elif effect.kind == OBJECT_WANTED:
                     heapq.heappush(events, (now + size / RATE_BYTES_S, effect.peer, row[1][0], 0, 0.0))
-        if job.done < count:
+        if job.counters.done < count:
             now = max(now + TICK_S, min(events[0][0] if events else math.inf, dispatcher.planner.wake_at))
             assert now < math.inf, "the job stalls"
     return count / spent_s, count / (NODES * CORES * now)

@@ -58,7 +58,7 @@ class JobMachine(RuleBasedStateMachine):
 
     @rule(node=Nodes)
     def place(self, node: NodeId) -> None:
-        found = self.job.pop_ready(0) if self.job.classes else None
+        found = self.job.ready.pop(self.job.tasks, 0) if self.job.classes.by_options else None
         if found is not None:
             self.job.start(found, node, False)
 
@@ -125,9 +125,9 @@ class JobMachine(RuleBasedStateMachine):
 
     @rule()
     def release(self) -> None:
-        for index in self.job.released:
+        for index in self.job.outbox.released:
             give_up_outputs(self.job.tasks[index])
-        self.job.released = []
+        self.job.outbox.released = []
 
     @precondition(lambda self: len(self.job.tasks) > 6)
     @rule(draw=st.data())
@@ -149,7 +149,7 @@ class JobMachine(RuleBasedStateMachine):
 
     @invariant()
     def states_follow_from_each_other(self) -> None:
-        is_over = self.job.is_cancelled or (self.job.fails_whole and self.job.failed > 0)
+        is_over = self.job.is_cancelled or (self.job.fails_whole and self.job.counters.failed > 0)
         for one in self.job.tasks.values():
             producers = [self.job.tasks[index] for index in dict.fromkeys(one.spec.inputs[::2])]
             is_fed = all(source.state == DONE for source in producers)
@@ -167,14 +167,14 @@ class JobMachine(RuleBasedStateMachine):
     @invariant()
     def what_is_ready_can_be_popped(self) -> None:
         popped: list[Task] = []
-        for klass in range(len(self.job.classes)):
-            found = self.job.pop_ready(klass)
+        for klass in range(len(self.job.classes.by_options)):
+            found = self.job.ready.pop(self.job.tasks, klass)
             while found is not None:
                 if found not in popped:
                     popped.append(found)
-                found = self.job.pop_ready(klass)
+                found = self.job.ready.pop(self.job.tasks, klass)
         for found in popped:
-            self.job.push_back(found)
+            self.job.ready.push(found)
         ready = [one.index for one in self.job.tasks.values() if one.state == READY]
         assert sorted([one.index for one in popped]) == ready
 
@@ -188,9 +188,9 @@ class JobMachine(RuleBasedStateMachine):
 
     @invariant()
     def completeness_is_finality(self) -> None:
-        self.job.parts_total = self.parts
+        self.job.parts.total = self.parts
         assert self.job.is_complete() == all(one.is_final() for one in self.job.tasks.values())
-        self.job.parts_total = 0
+        self.job.parts.total = 0
 
 
 JobMachine.TestCase.settings = settings(max_examples=examples(60), stateful_step_count=40)

@@ -63,7 +63,7 @@ def make_node(is_leading: bool) -> Node:
             1, pack_frame(messages.CLIENT_SUBMIT, Stamp(b"", NO_BALLOT, 0), [1, JOB, 0, blob, 0]), now
         )
         node.take_effects()
-        assert node.scheduler.jobs[JOB].running == 1
+        assert node.scheduler.jobs[JOB].counters.running == 1
     return node
 
 

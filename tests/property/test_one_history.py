@@ -7,7 +7,7 @@ import random
 import pytest
 
 from swarm.core.ids import NodeId
-from swarm.scheduler.jobs.job import VERDICT_DONE
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from tests.unit.scheduler.scheduler_builder import JOB, part, task
 from tests.unit.scheduler.scheduler_env import NODES, Given, SchedulerEnv
 
@@ -77,10 +77,10 @@ class Mesh:
     def finish(self) -> History:
         """Let the job end; return the one history of all its results."""
         for _ in range(STEPS_MAX):
-            if self.env.job().verdict:
+            if self.env.job().end.verdict:
                 break
             self.step()
-        assert self.env.job().verdict == VERDICT_DONE
+        assert self.env.job().end.verdict == VERDICT_DONE
         kept = [one for one in self.env.job().tasks.values() if one.is_kept]
         return self._joined([output.digest for one in kept for output in one.outputs or []])
 
@@ -101,7 +101,7 @@ def test_what_was_built_on_a_replaced_result_is_made_again() -> None:
     mesh = halfway(kept=[1, 3])
     assert mesh.env.states()[1] != "done"
     mesh.finish()
-    assert mesh.env.job().unsure == 1, "who differs because its inputs do is not blamed"
+    assert mesh.env.job().counters.unsure == 1, "who differs because its inputs do is not blamed"
 
 
 def test_it_is_not_made_again_when_nobody_needs_it() -> None:

@@ -53,7 +53,7 @@ def test_another_job_does_not_wait_for_the_deep_queues():
     assert most_queued(cluster) > 2 * 8
     small = submit(cluster, "small", 1)
     cluster.run_until(5.8 + 3 * TASK_S)
-    assert cluster.hosts[cluster.leaders()[0]].node.scheduler.jobs[small.job].done == 1
+    assert cluster.hosts[cluster.leaders()[0]].node.scheduler.jobs[small.job].counters.done == 1
     large.wait_final(10.0)
     assert large.state == "done"
 

@@ -75,4 +75,4 @@ def test_an_archive_has_the_items():
         list(read_page(read, page))
     list(read_head(read, head, []))
     assert (rows(read), read.counts()) == (rows(ended), ended.counts())
-    assert read.fan_outs.places(read.task_count) == ended.fan_outs.places(ended.task_count)
+    assert read.fan_outs.places(read.counters.tasks) == ended.fan_outs.places(ended.counters.tasks)

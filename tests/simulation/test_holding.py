@@ -82,7 +82,7 @@ def test_who_waits_for_a_held_node_is_told_why_and_goes_on_after_it() -> None:
     node = cluster.hosts[cluster.leaders()[0]].node
     assert node is not None
     (job,) = node.scheduler.jobs.values()
-    assert job.stall == "waiting: 1 of 3 nodes fit but are unavailable (paused by its owner)"
+    assert job.pause.reason == "waiting: 1 of 3 nodes fit but are unavailable (paused by its owner)"
     assert not client.is_final()
     cluster.hold_back(held, "", 0.0)
     assert client.wait_final(10.0)

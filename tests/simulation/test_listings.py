@@ -53,4 +53,6 @@ def test_ended_jobs_are_taken_over_in_slices_and_none_runs_again(nodes):
     mesh.wait(20.0)
     assert [row["state"] for row in mesh.ask("jobs", b"")] == ["failed"] * 12
     assert [node.exec.statistics()["done"] for node in mesh.cluster.running()] == runs
-    assert all(len(job.records) == min(3, nodes - 1) for job in leader_of(mesh).scheduler.jobs.values())
+    assert all(
+        len(job.replicas.holdings) == min(3, nodes - 1) for job in leader_of(mesh).scheduler.jobs.values()
+    )

@@ -52,8 +52,8 @@ def test_a_running_job_is_read_in_slices_and_nothing_runs_twice(nodes):
     mesh.wait(1.0)
     replace_leader(mesh)
     job = leader_of(mesh).scheduler.jobs[client.job]
-    assert job.is_loading
-    assert job.done < TASKS // 2
+    assert job.pause.is_loading
+    assert job.counters.done < TASKS // 2
     assert mesh.ask("job", client.job, task=0)["tasks"]["done"] == TASKS - 1, "a question waits for the end"
     assert client.wait_final(120.0)
     assert (client.state, len(client.results)) == ("done", TASKS)
@@ -75,7 +75,7 @@ def test_an_ended_job_is_listed_and_removed_without_being_read():
     mesh.restart(mesh.cluster.leaders()[0])
     assert mesh.run("small")
     assert row in mesh.ask("jobs", job)
-    assert leader_of(mesh).scheduler.jobs[job].task_count == 0
+    assert leader_of(mesh).scheduler.jobs[job].counters.tasks == 0
     assert mesh.ask("remove", job) == {"job": short(job)}
     assert "removed with `swarm rm`" in mesh.ask("results", job)
     assert not mesh.is_in_memory(job)

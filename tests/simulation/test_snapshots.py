@@ -79,8 +79,8 @@ class Night:
         """Run until the job is done, and return the segments of its result."""
         for _ in range(400):
             job = self.leader().jobs.get(self.job) if len(self.cluster.leaders()) == 1 else None
-            if job and job.verdict:
-                assert (job.verdict, len(result_head(job).stored)) == ("done", STEPS + 1)
+            if job and job.end.verdict:
+                assert (job.end.verdict, len(result_head(job).stored)) == ("done", STEPS + 1)
                 return result_head(job).stored
             self.run(1)
         raise AssertionError(f"no end; attempts began at {self.resumed_at}")

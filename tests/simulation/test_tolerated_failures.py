@@ -71,5 +71,5 @@ def test_a_new_leader_of_the_ended_job_runs_nothing_again():
     (leader,) = cluster.leaders()
     job = cluster.hosts[leader].node.scheduler.jobs[client.job]
     client.poll()
-    assert (job.state(), job.counts()[:3]) == ("failed", [10, 6, 4])
+    assert (job.end.state(), job.counts()[:3]) == ("failed", [10, 6, 4])
     assert (successes.counts[REPORT], successes.counts[CLEAN_UP]) == (1, 1)

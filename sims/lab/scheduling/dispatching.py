@@ -39,7 +39,7 @@ def dispatch(dispatcher: Dispatcher, states: list[JobView], number: int, now: fl
 
 
 def _cpus_running(state: JobView) -> float:
-    return state.job.cpus_running
+    return state.job.counters.cpus_running
 
 
 def _startable(dispatcher: Dispatcher, state: JobView, number: int, now: float) -> Startable:

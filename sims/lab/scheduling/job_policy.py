@@ -100,7 +100,7 @@ class JobPolicy:
         """Raise a PolicyError if the job would wait for ever, given that the mesh is whole and idle."""
         view = self.state.view
         ready = view.ready_tasks()
-        if ready and len(ready) == self.state.job.ready_count and self.next_deadline() == math.inf:
+        if ready and len(ready) == self.state.job.counters.ready and self.next_deadline() == math.inf:
             raise PolicyError(
                 f"policy {self._name}: nothing happens after {view.now:g} s, and the ready task {ready[0]} "
                 "has no worker; assign it, or set wake_s"

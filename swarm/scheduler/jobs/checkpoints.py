@@ -131,10 +131,10 @@ def propose(job: Job, after: object, config: SchedulerConfig) -> dict[str, objec
         ``checkpoint``, packed, None when none is due; ``pause_s``, when to ask again.
     """
     job.pin([])
-    is_current = after == job.checkpoint_part and job.parts_added > job.checkpoint_part
-    is_going_on = not (job.verdict or job.is_cancelled or job.parts_total or job.cancelled)
-    is_sound = is_going_on and not (job.fails_whole and job.failed)
-    plan = _choose(job, config) if job.is_session and is_current and is_sound else None
+    is_current = after == job.checkpoints.part and job.parts.added > job.checkpoints.part
+    is_going_on = not (job.end.verdict or job.is_cancelled or job.parts.total or job.counters.cancelled)
+    is_sound = is_going_on and not (job.fails_whole and job.counters.failed)
+    plan = _choose(job, config) if job.meta.is_session and is_current and is_sound else None
     packed: bytes | None = None
     if plan is not None:
         checkpoint = _checkpoint_of(job, plan)
@@ -170,8 +170,8 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
 
 def _lent_bytes(job: Job, staying: dict[int, bool]) -> int:
     """Return the size of the lent payloads of the tasks that have ended and are not `staying`."""
-    sizes = job.calls.sizes
-    ended = [index for index in sizes if job.may_run(index) and job.is_final_task(index)]
+    sizes = job.inputs.calls.sizes
+    ended = [index for index in sizes if job.checkpoints.may_run(index) and job.is_final_task(index)]
     return sum([sizes[index] for index in ended if index not in staying])
 
 
@@ -199,7 +199,8 @@ def _may_free_enough(job: Job, least_bytes: int) -> bool:
 def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
     staying, open_tasks, settled = Spans(), Spans(), Spans()
     rows: list[Settled] = []
-    (_, done, failed, _), attempts = job.counts(), job.attempts  # less what stays, these are forgotten
+    _, done, failed, _ = job.counts()  # less what stays, these are forgotten
+    attempts = job.counters.attempts
     for index in sorted(plan.needed):
         task = job.tasks[index]
         attempts -= task.attempts
@@ -215,9 +216,9 @@ def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
             if part != NO_PART:
                 staying.add(part)
             rows.append(Settled(task.spec.name, task.is_data, task.is_kept, part, _outcome_of(task)))
-    scope = Scope(job.parts_added, job.task_count, staying, open_tasks, settled)
+    scope = Scope(job.parts.added, job.counters.tasks, staying, open_tasks, settled)
     numbers = [job.tasks[index].number + 1 for index in sorted(plan.needed)]
-    return Checkpoint(scope, job.meta, (done, failed, attempts), rows, job.work_count, numbers)
+    return Checkpoint(scope, job.meta.raw, (done, failed, attempts), rows, job.counters.work, numbers)
 
 
 def _is_result(task: Task) -> bool:

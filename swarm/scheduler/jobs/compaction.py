@@ -14,7 +14,7 @@ from swarm.scheduler.jobs.invalidation import outdate_descendants
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import dependency_failure
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
-from swarm.scheduler.jobs.task_table import ANY, TaskTable
+from swarm.scheduler.jobs.task_table import ANY
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Settled
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
@@ -24,11 +24,11 @@ _NO_OPTIONS: Final = TaskOptions()
 
 def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
     """Apply the newest checkpoint of a job if all parts that stay are here; return whether that was done."""
-    checkpoint = job.next_checkpoint
+    checkpoint = job.checkpoints.next
     if checkpoint is None or not _has_parts(job, checkpoint):
         return False
     scope = checkpoint.scope
-    job.scope, job.checkpoint_part, job.next_checkpoint = scope, job.next_checkpoint_part, None
+    job.checkpoints.advance()
     staying = [index for spans in (scope.open, scope.settled) for run in spans.lists() for index in run]
     for index in staying + job.tasks.find(ANY, scope.tasks):
         job.tasks.get(index)  # unpacks it; what stays packed is forgotten unread
@@ -41,12 +41,11 @@ def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
         else:
             job.history.note_forgotten(task)
             task.detach()
-    job.tasks = TaskTable(needed)
+    job.keep_only(needed)
     replaced: list[Task] = []
     learnt: list[Task] = []
     for row in checkpoint.settled:
         _settle(job, row, replaced, learnt)
-    job.forgotten = checkpoint.forgotten
     job.read_meta(checkpoint.meta)
     job.relink()
     for task in replaced:
@@ -58,7 +57,7 @@ def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
             else:
                 job.take_back(dependent)  # it may wait for the run that was just stopped
     job.skip_to(checkpoint, estimates)
-    for node in job.records:
+    for node in job.replicas.holdings:
         note_brought(job, node)
     job.pin([])
     return True
@@ -70,18 +69,25 @@ def note_brought(job: Job, node: NodeId) -> None:
     It may have reported them before a checkpoint was applied. Or the job ended before the node was known as
     a keeper: then it was told to release them, which a keeper does not do.
     """
-    holding = job.records.get(node)
-    for task in job.tasks.unpacked() if job.verdict and job.has_brought else job.checkpointed:
+    holding = job.replicas.holdings.get(node)
+    for task in (
+        job.tasks.unpacked() if job.end.verdict and job.inputs.has_brought else job.checkpoints.stored
+    ):
         is_stored = task.spec.kind == KIND_DATA and task.state == DONE and not task.has_data()
-        if is_stored and task.index not in job.lent and holding is not None and task.part in holding.parts:
+        if (
+            is_stored
+            and task.index not in job.inputs.lent
+            and holding is not None
+            and task.part in holding.parts
+        ):
             task.holders[node] = True
 
 
 def _has_parts(job: Job, checkpoint: Checkpoint) -> bool:
     bounds = checkpoint.scope.staying.bounds()
     for place in range(0, len(bounds), 2):
-        for number in range(max(bounds[place], job.parts_added), bounds[place + 1]):
-            if number not in job.parts_waiting:
+        for number in range(max(bounds[place], job.parts.added), bounds[place + 1]):
+            if number not in job.parts.waiting:
                 return False
     return True
 
@@ -94,7 +100,7 @@ def _settle(job: Job, row: Settled, replaced: list[Task], learnt: list[Task]) ->
     spec = TaskSpec(KIND_DATA, row.name, -1, b"", [], len(digests) or 1, _NO_OPTIONS, row.is_kept)
     task = Task(completion.task, spec, FAILED if outputs is None else DONE)
     task.is_settled, task.is_data = True, row.is_data
-    task.part = job.checkpoint_part if row.part == NO_PART else row.part
+    task.part = job.checkpoints.part if row.part == NO_PART else row.part
     task.outputs, task.failure = outputs, completion.failure
     task.ran_on, task.duration_s = completion.node, completion.duration_s
     task.attempts, task.inputs_digest = 0 if row.is_data else completion.attempt, completion.inputs_digest
@@ -113,4 +119,4 @@ def _settle(job: Job, row: Settled, replaced: list[Task], learnt: list[Task]) ->
     if outputs is not None and known and known != digests:
         replaced.append(task)
     if not task.is_data and (task.is_kept or outputs is None):
-        job.updates.append(completion)
+        job.outbox.updates.append(completion)

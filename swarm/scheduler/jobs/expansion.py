@@ -19,22 +19,22 @@ from swarm.wire.messages import ERROR_TASK
 
 def may_expand(job: Job) -> bool:
     """Return whether :func:`expand` has work. The numbers of items depend on all parts."""
-    return len(job.due_roots) > 0 and job.has_all_parts()
+    return len(job.expansion.due_roots) > 0 and job.parts.has_all()
 
 
 def expand(job: Job, estimates: Estimates) -> list[Completion]:
     """Add the next items that are due, and return the completions that have waited for them."""
     room = job.slice_tasks
     added: list[int] = []
-    for index in list(job.due_roots) if may_expand(job) else []:
+    for index in list(job.expansion.due_roots) if may_expand(job) else []:
         root = job.tasks[index]
         if root.state == READY and index not in job.fan_outs.lists:
             _open(job, root)
         if root.state == READY and len(added) < room:
             added += _add_items(job, root, len(job.fan_outs.lists[index].labels), estimates)
         if root.state != READY or not job.fan_outs.lacks_items(index):
-            job.due_roots.pop(index, None)
-    return [completion for index in added for completion in job.ahead_of_items.pop(index, [])]
+            job.expansion.due_roots.pop(index, None)
+    return [completion for index in added for completion in job.expansion.early.pop(index, [])]
 
 
 def _open(job: Job, root: Task) -> None:
@@ -49,7 +49,7 @@ def _open(job: Job, root: Task) -> None:
         why = f"its {len(items.labels):,} items would give the job over {TASKS_MAX:,} tasks"
         _refuse(job, root, f"{why}; let each item do more")
         return
-    fan_outs.first = fan_outs.first or job.task_count
+    fan_outs.first = fan_outs.first or job.counters.tasks
     fan_outs.lists[root.index] = items
 
 
@@ -86,8 +86,8 @@ def restore_items(
     fan_outs = job.fan_outs
     if fan_outs.roots.get(root) != root:
         raise DecodeError(f"task {root} is no fan-out")
-    fan_outs.first = fan_outs.first or job.task_count
+    fan_outs.first = fan_outs.first or job.counters.tasks
     items = fan_outs.lists[root] = ItemList(table, stored, fan_outs.expected(root))
     while items.made < min(made, len(items.labels)):
         yield len(_add_items(job, job.tasks[root], min(made, len(items.labels)), estimates))
-    job.ready = [[] for _ in job.ready]  # nothing of it will run
+    job.ready.clear()

@@ -19,11 +19,11 @@ from swarm.scheduler.jobs.task_states import Task
 def leaf_inputs(job: Job, task: Task) -> list[int]:
     """Return the inputs of a task as it was submitted, but with the members in place of each group."""
     inputs = own_inputs(task)
-    if not job.groups:
+    if not job.groups.by_task:
         return inputs
     flat: list[int] = []
     for position in range(0, len(inputs), 2):
-        if inputs[position] not in job.groups:
+        if inputs[position] not in job.groups.by_task:
             flat.extend(inputs[position : position + 2])
         elif inputs[position] in job.fan_outs.templates:
             flat.extend(leaf_inputs(job, job.tasks[inputs[position]]))
@@ -36,7 +36,7 @@ def readers_of(job: Job, task: Task) -> list[int]:
     """Return the dependents of a task, with those of each group in its place."""
     found: list[int] = []
     for index in task.dependents:
-        if index in job.groups:
+        if index in job.groups.by_task:
             found.extend(job.tasks[index].dependents)
         else:
             found.append(index)
@@ -46,7 +46,11 @@ def readers_of(job: Job, task: Task) -> list[int]:
 def has_readers_left(job: Job, task: Task) -> bool:
     """Return whether a task that is not final needs this one, directly or through a group."""
     idle = 0
-    for index in task.dependents if job.groups else task.dependents[:0]:
-        if index in job.groups and job.tasks[index].is_consuming() and not job.tasks[index].consumers_left:
+    for index in task.dependents if job.groups.by_task else task.dependents[:0]:
+        if (
+            index in job.groups.by_task
+            and job.tasks[index].is_consuming()
+            and not job.tasks[index].consumers_left
+        ):
             idle += 1
     return task.consumers_left > idle

@@ -17,10 +17,12 @@ from swarm.wire.facts import Completion
 
 def outdate_descendants(job: Job, task: Task) -> None:
     """Stop what runs downstream of a task whose outputs were replaced, and lose what is done there."""
-    if job.verdict:
+    if job.end.verdict:
         return
     # A group that is in use follows its members by itself.
-    descendants = [other for other in descendants_of(job.tasks, task) if other.index not in job.groups]
+    descendants = [
+        other for other in descendants_of(job.tasks, task) if other.index not in job.groups.by_task
+    ]
     for other in descendants:
         job.take_back(other)
         other.is_outdated = True

@@ -12,8 +12,7 @@ before what begins another, as in Dask's depth-first order. The last chains go b
 
 from __future__ import annotations
 
-import struct
-from typing import Final, final
+from typing import Final
 
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.task_states import READY, Task
@@ -24,32 +23,6 @@ LINKS_MAX: Final = 8
 """A task with more dependents or inputs is no link of a chain."""
 SPARE_PER_SLOT: Final = 2
 """Chains go first while a job has more ready tasks than these for each slot of the mesh."""
-_INDEX_BITS: Final = 32
-_INDEX_MASK: Final = (1 << _INDEX_BITS) - 1
-
-
-@final
-class HeapKeys:
-    """Makes the entries of heaps of ready tasks: numbers that sort as (-priority, index) does.
-
-    They take less than half the memory of such tuples, and are compared much faster.
-    """
-
-    def __init__(self) -> None:
-        self._rank, self._base = 0.0, 0
-
-    def of(self, task: Task) -> int:
-        """Return the entry of a task."""
-        rank = task.priority()
-        if rank != self._rank:  # the bits of floats >= 0 sort as they do
-            bits = int.from_bytes(struct.pack(">d", rank), "big")
-            self._rank, self._base = rank, -bits << _INDEX_BITS
-        return self._base + task.index
-
-
-def index_of(key: int) -> int:
-    """Return the task that an entry of a heap stands for."""
-    return key & _INDEX_MASK
 
 
 def urge_chain(tasks: TaskTable, task: Task) -> list[Task]:

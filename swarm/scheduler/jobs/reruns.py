@@ -21,13 +21,14 @@ from bisect import bisect_left
 from typing import Final
 
 from swarm.core.ids import DIGEST_SIZE, AttemptKey, JobId
-from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.jobs.task_table import ANY
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import KEYS_MAX, digest_of_task
-from swarm.wire.messages import AUXILIARY, ERROR_TASK, KIND_DATA
+from swarm.wire.messages import ERROR_TASK, KIND_DATA
 
 DIGESTS_MAX: Final = KEYS_MAX
 """Tasks of a session that a script is told of: what is behind them it submits again."""
@@ -56,32 +57,34 @@ def ends_with_script(job: Job, verdict: str, facts: list[Completion], users: lis
     `facts` are those of the script's task; there are none once the script's job has left the leader's memory.
     `users` are the numbers of the attempts that have picked the job up.
     """
-    if job.caller is not None:
+    if job.meta.caller is not None:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
-    if job.is_session:
-        return job.life[0] != "" or job.script_attempt is not None or job.meta.get(AUXILIARY) is True
+    if job.meta.is_session:
+        return job.meta.life[0] != "" or job.meta.script_attempt is not None or job.meta.is_auxiliary
     successes = [(fact.attempt, fact.node) for fact in facts if fact.failure is None]
-    is_picked_up = not job.is_abandoned and any([number in users for number, _ in successes])
-    is_wanted = not successes or job.script_attempt in successes or is_picked_up
+    is_picked_up = not job.client.is_abandoned and any([number in users for number, _ in successes])
+    is_wanted = not successes or job.meta.script_attempt in successes or is_picked_up
     return verdict != VERDICT_DONE or not is_wanted
 
 
 def is_left_behind(jobs: dict[JobId, Job], job: Job, watched: list[JobId]) -> bool:
     """Return whether a job is of an attempt that does not run here, and of no use to one that does."""
-    script = jobs.get(job.script)
-    if job.script_attempt is None or script is None or script.is_loading:
+    script = jobs.get(job.meta.script)
+    if job.meta.script_attempt is None or script is None or script.pause.is_loading:
         return False
-    task = script.tasks.get(script.task_count - 1)
+    task = script.tasks.get(script.counters.tasks - 1)
     running = [] if task is None else list(task.running.items())
-    if job.script_attempt in running:
+    if job.meta.script_attempt in running:
         return False
-    if not job.life[0]:  # such as a pool's, which no attempt can find again
+    if not job.meta.life[0]:  # such as a pool's, which no attempt can find again
         return True
     for other in jobs.values():
-        if other.life[:2] == job.life[:2] and other.is_session == job.is_session:
+        if other.meta.life[:2] == job.meta.life[:2] and other.meta.is_session == job.meta.is_session:
             # An attempt goes through the jobs of a session in their order, and picks up one of a graph.
-            is_preferred = other.job in watched and (not job.is_session or other.life[2] > job.life[2])
-            if is_preferred or other.script_attempt in running:
+            is_preferred = other.job in watched and (
+                not job.meta.is_session or other.meta.life[2] > job.meta.life[2]
+            )
+            if is_preferred or other.meta.script_attempt in running:
                 return True
     return False
 
@@ -100,24 +103,24 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object] |
     """
     found: list[tuple[int, JobId]] = []
     for job in jobs.values():
-        parent, session, life = job.life
+        parent, session, life = job.meta.life
         if parent and parent == args.get("parent") and session == args.get("session"):
-            if not job.is_cancelled and job.is_session == ("graph" not in args):
+            if not job.is_cancelled and job.meta.is_session == ("graph" not in args):
                 found.append((life, job.job))
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        row: dict[str, object] = {"job": job_id, "parts": job.parts_added}
-        usable = min(_first_lost(job), _first_unwritten(job)) if job.is_session else _first_lost(job)
-        if not job.is_session:
-            content = job.meta.get("graph")
-            is_usable = content == args["graph"] and job.has_all_parts() and usable == job.task_count
-            row.update({"graph": content, "has_ended": job.verdict != ""})
-            row["digests"] = bytes(job.keys) if is_usable else b""
-        elif job.keys and args.get("keys") is True:
-            row["digests"] = bytes(job.keys[: usable * DIGEST_SIZE])
+        row: dict[str, object] = {"job": job_id, "parts": job.parts.added}
+        usable = min(_first_lost(job), _first_unwritten(job)) if job.meta.is_session else _first_lost(job)
+        if not job.meta.is_session:
+            content = job.meta.graph
+            is_usable = content == args["graph"] and job.parts.has_all() and usable == job.counters.tasks
+            row.update({"graph": content, "has_ended": job.end.verdict != ""})
+            row["digests"] = bytes(job.keys.data) if is_usable else b""
+        elif job.keys.data and args.get("keys") is True:
+            row["digests"] = bytes(job.keys.data[: usable * DIGEST_SIZE])
         else:
-            digests = job.digests  # such a session has no checkpoints, so its tasks stay
+            digests = job.keys.digests  # such a session has no checkpoints, so its tasks stay
             unread = job.tasks.find(ANY, 0, DIGESTS_MAX)[len(digests) :]
             digests.extend([digest_of_task(task.spec) for task in job.tasks.read(unread[: job.slice_tasks])])
             if len(unread) > job.slice_tasks:
@@ -132,9 +135,9 @@ def _first_lost(job: Job) -> int:
 
     A job that has ended computes nothing again.
     """
-    kept = [task for task in job.tasks.unpacked() if task.is_kept] if job.verdict else []
+    kept = [task for task in job.tasks.unpacked() if task.is_kept] if job.end.verdict else []
     lost = [task for task in kept if task.state == DONE and not is_available(task)]
-    return min([task.index for task in lost if task.spec.kind != KIND_DATA], default=job.task_count)
+    return min([task.index for task in lost if task.spec.kind != KIND_DATA], default=job.counters.tasks)
 
 
 def _first_unwritten(job: Job) -> int:
@@ -143,9 +146,9 @@ def _first_unwritten(job: Job) -> int:
     The last parts of a lost attempt may have run before they were written. They would go with this leader.
     """
     written = 0
-    while any([written in holding.parts for holding in job.records.values()]):
+    while any([written in holding.parts for holding in job.replicas.holdings.values()]):
         written += 1
-    return bisect_left(range(job.task_count), written, key=lambda index: job.tasks[index].part)
+    return bisect_left(range(job.counters.tasks), written, key=lambda index: job.tasks[index].part)
 
 
 def may_run_again(jobs: dict[JobId, Job], job: Job) -> bool:
@@ -153,6 +156,6 @@ def may_run_again(jobs: dict[JobId, Job], job: Job) -> bool:
 
     The same goes for a job's owner.
     """
-    if job.owner in jobs:
-        return not jobs[job.owner].verdict
-    return job.life[0] != "" and job.script in jobs and not jobs[job.script].verdict
+    if job.meta.owner in jobs:
+        return not jobs[job.meta.owner].end.verdict
+    return job.meta.life[0] != "" and job.meta.script in jobs and not jobs[job.meta.script].end.verdict

@@ -257,7 +257,7 @@ class Scheduler:
         give_back(self.jobs, worker, list(worker.given))
         for job in self.jobs.values():
             job.drop_holder(node)
-            if not job.verdict:
+            if not job.end.verdict:
                 self._touched[job.job] = True
         self._components.note_members(now)
         self._start_if_collected(now)
@@ -305,7 +305,11 @@ class Scheduler:
         if record is None:
             return
         job = self._job(item.job, now)
-        if item.holding is not None and item.node not in job.records and not self.term.is_collecting:
+        if (
+            item.holding is not None
+            and item.node not in job.replicas.holdings
+            and not self.term.is_collecting
+        ):
             self._components.logs.send(item.job, [item.node])
         self.custody.take_holder(job, item.node, item.holding, now)
         self._components.trimming.take_holding(job, item.node, item.holding)
@@ -319,19 +323,21 @@ class Scheduler:
         if is_name_record(item.job):
             self.custody.note_job(item.job, now)
             return
-        if not (job.parts_added or job.is_loading):
+        if not (job.parts.added or job.pause.is_loading):
             if len(record.facts) or self._records.is_awaited(item.job):
                 self._takeover.begin_load(job, record, now)
-        if job.is_loading and not self._takeover.loads[item.job].has_parts:
+        if job.pause.is_loading and not self._takeover.loads[item.job].has_parts:
             return
-        if job.is_loading or job.verdict or not self.background.has(item.job):
-            size = job.size()
+        if job.pause.is_loading or job.end.verdict or not self.background.has(item.job):
+            size = job.counters.size()
             self._intake.add_part(job, record, item, now)
-            if job.is_loading or job.verdict:
-                while job.has_waiting():  # rare: its part came late
+            if job.pause.is_loading or job.end.verdict:
+                while job.parts.has_waiting():  # rare: its part came late
                     take_waiting(job, self.dispatcher.estimates)
-            elif job.size() - size > job.slice_tasks:
-                self.background.add(item.job, self._intake.read_parts(job, record, job.size() - size), now)
+            elif job.counters.size() - size > job.slice_tasks:
+                self.background.add(
+                    item.job, self._intake.read_parts(job, record, job.counters.size() - size), now
+                )
 
     def _on_intent(self, job_id: JobId, what: int, now: float) -> None:
         record = self._records.record(job_id)
@@ -360,12 +366,12 @@ class Scheduler:
         for part in self._components.parts:
             part.forget_job(job_id)
         self._takeover.forget_job(job_id)
-        if job is not None and job.kept_bytes:  # another may have paused for memory
-            self.term.touch([one.job for one in self._live.values() if one.is_suspended])
+        if job is not None and job.end.kept_bytes:  # another may have paused for memory
+            self.term.touch([one.job for one in self._live.values() if one.pause.is_suspended])
         if not is_archived:
             self.watches.drop_job(job_id)
         elif job is not None:
-            self.watches.drop_output(job_id)
+            self.watches.note_archived(job_id)
         self._timers.cancel(TIMER_EXPIRE, job_id)
 
     def _job(self, job_id: JobId, now: float) -> Job:
@@ -382,7 +388,7 @@ class Scheduler:
             job = Job(job_id, self._order, submitted_at, config.unpacked_tasks_max, config.slice_tasks)
             self.jobs[job_id] = job
             if is_name_record(job_id):
-                job.is_loading = True  # for good: its record is replicated, and nothing of it runs or ends
+                job.pause.begin_load("")  # for good: its record is replicated, and nothing of it runs or ends
             elif is_inherited and record is not None:
                 self._records.history.hurry(job_id)
                 self._takeover.begin_load(job, record, now)
@@ -486,7 +492,7 @@ class Scheduler:
         completions = completions_untrusted(body)
         for job_id, completion in completions:
             is_live = completion.node == sender
-            if completion.node == REUSED and job_id in self.jobs and self.jobs[job_id].parts_added:
+            if completion.node == REUSED and job_id in self.jobs and self.jobs[job_id].parts.added:
                 self.counts["late"] += 1  # no client may give results to a job that it does not submit
             elif self._records.add_completion(job_id, completion, is_live):
                 self._takeover.on_completion(job_id, completion, is_live, now)
@@ -565,8 +571,10 @@ class Scheduler:
         for job in jobs:
             self.lost_clients.end_uncalled(job, now)
             # What this pass has decided may let more tasks start.
-            self._is_dirty |= job.ready_count > 0 or job.has_validation or job.has_speculative
-            if job.changed:
+            self._is_dirty |= (
+                job.counters.ready > 0 or job.classes.has_validation or job.classes.has_speculative
+            )
+            if job.outbox.has_changed:
                 having: list[NodeId] | None = None
                 if has_sizable_results(job):
                     having = self.custody.update_keepers(job.job, self.watches.watchers(job.job), now)
@@ -585,8 +593,10 @@ class Scheduler:
         live: list[Job] = []
         for order in sorted(self._live):
             job = self._live[order]
-            is_quiet = job.verdict != "" and not (job.changed or job.running or job.stall or job.is_withheld)
-            if is_quiet or job.is_loading:
+            is_quiet = job.end.verdict != "" and not (
+                job.outbox.has_changed or job.counters.running or job.pause.reason or job.end.is_withheld
+            )
+            if is_quiet or job.pause.is_loading:
                 del self._live[order]
             else:
                 live.append(job)
@@ -594,27 +604,27 @@ class Scheduler:
 
     def _note_attached(self, jobs: list[Job], now: float) -> None:
         for job in jobs:
-            if job.home:
+            if job.client.home:
                 is_new = job.started_at >= 0 and now < job.started_at + WATCH_DELAY_S
-                job.is_attached = is_new or len(self.watches.watchers(job.job)) > 0
+                job.client.is_attached = is_new or len(self.watches.watchers(job.job)) > 0
 
     def _catch_up(self, now: float) -> None:
         """Apply the votes, held reports and intents that have arrived since the last pass."""
         for job_id in list(self.dispatcher.redundancy.open):
-            if not self.jobs[job_id].is_loading:
+            if not self.jobs[job_id].pause.is_loading:
                 self._completions.judge(self.jobs[job_id], now)
         self._completions.settle_reviews(now)
         for job_id in list(self._touched):
             job = self.jobs.get(job_id)
-            if job is not None and not job.is_loading:
+            if job is not None and not job.pause.is_loading:
                 self._completions.restore_results(job, now)
-                if job.due_roots:
+                if job.expansion.due_roots:
                     self._takeover.expand(job)
                     self._completions.apply_unblocked(job, now)
                 if self.pending.has(job_id):
                     list(self._takeover.apply_pending(job))
                 self._intake.apply_intents(job, now)
-                if job.has_pinned:
+                if job.classes.has_pinned:
                     self._fail_pinned(job, now)
 
     def _fail_pinned(self, job: Job, now: float) -> None:
@@ -630,31 +640,31 @@ class Scheduler:
         self._touched.clear()
         for job_id in touched:
             job = self.jobs.get(job_id)
-            if job is None or job.is_loading:
+            if job is None or job.pause.is_loading:
                 continue
             self._live[job.order] = job
             self.dispatcher.cancel_stopped(job)
-            if job.is_single() and not job.is_session:
+            if job.is_single() and not job.meta.is_session:
                 self._components.snapshots.settle(job, now)
             self._ends.end_if_complete(job, now)
             self._tidy(job, now)
             if job_id in self.checkpoints.jobs:
                 self.checkpoints.drop_ended(job_id, job, self.dispatcher.workers)
-            if job.scope is not None:
+            if job.checkpoints.scope is not None:
                 self._effects.extend(self._components.trimming.tell(job, self.dispatcher.workers))
         self._ends.shorten_retention(now)
 
     def _tidy(self, job: Job, now: float) -> None:
         """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
-        if (job.backlog or job.idle_groups) and not self._timers.is_set(TIMER_SLICE, job.job):
+        if (job.backlog or job.groups.idle) and not self._timers.is_set(TIMER_SLICE, job.job):
             job.work_off()
             job.release_groups()
             self._completions.apply_unblocked(job, now)
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.results.note_released(job)
         self._components.spares.hold_back(job)
-        self.dispatcher.release_idle(job, not (job.verdict and self.watches.is_replaying(job)))
-        if job.has_more_to_pack() or (job.due_roots and job.has_all_parts()):
+        self.dispatcher.release_idle(job, not (job.end.verdict and self.watches.is_replaying(job)))
+        if job.has_more_to_pack() or (job.expansion.due_roots and job.parts.has_all()):
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
 
     # Time and effects

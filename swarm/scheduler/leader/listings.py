@@ -72,7 +72,7 @@ class Listings(Part):
     def name_unread(self) -> None:
         """Have the jobs listed of which only the first part has come so far."""
         for job in self.term.jobs.values():
-            if job.is_loading and self._is_unread(job) and self.term.records.pulls.is_awaited(job.job):
+            if job.pause.is_loading and self._is_unread(job) and self.term.records.pulls.is_awaited(job.job):
                 if (record := self.term.records.record(job.job)) is not None:
                     read_meta(job, record)
 
@@ -85,7 +85,7 @@ class Listings(Part):
         gaps = attendance.gaps(absences, absences.is_amnesiac and not attendance.has_sound_peer())
         if gaps and asked.op in ABOUT_ONE:
             job = find_job(self.term.jobs, asked.args.get("job"))
-            if isinstance(job, Job) and job.verdict and job.has_all_parts():
+            if isinstance(job, Job) and job.end.verdict and job.parts.has_all():
                 return {}
         return gaps or self._on_their_way(asked, now)
 
@@ -104,8 +104,8 @@ class Listings(Part):
         return {"unread": count} if count else {}
 
     def _is_unread(self, job: Job) -> bool:
-        if job.parts_added or job.meta or is_name_record(job.job):
+        if job.parts.added or job.meta.is_known or is_name_record(job.job):
             return False
         record = self.term.records.record(job.job)
-        is_queued = job.is_loading and record is not None and (0 in record.parts or not record.ended)
+        is_queued = job.pause.is_loading and record is not None and (0 in record.parts or not record.ended)
         return is_queued or self.term.records.pulls.is_awaited(job.job)

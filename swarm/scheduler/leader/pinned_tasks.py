@@ -36,8 +36,8 @@ class PinnedTasks(Part):
         before = self._missing.pop(job.job, {})
         missing: dict[bytes, float] = {}
         found: list[Completion] = []
-        waits = {options.pin: self._wait_s(options.pin) for options in job.classes if options.pin}
-        for task in job.tasks.unpacked() if any(waits.values()) and not job.verdict else []:
+        waits = {options.pin: self._wait_s(options.pin) for options in job.classes.by_options if options.pin}
+        for task in job.tasks.unpacked() if any(waits.values()) and not job.end.verdict else []:
             pin = task.spec.options.pin
             if task.is_final() or not waits.get(pin):
                 continue

@@ -19,7 +19,8 @@ from typing import Final, final
 from swarm.core.effects import Notify
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NodeId, short
-from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_CANCELLED, VERDICT_DONE
 from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
 from swarm.scheduler.leader.answers.queries import CODE_NO_MESH, CODE_USAGE, find_job, refused
 from swarm.scheduler.term import Term
@@ -110,7 +111,7 @@ class Directory:
         self._keep_one(job, now)
         if (record := self._records.record(job.job)) is not None:
             job.note_attempt(task, record.task_intents.get(ATTEMPT_KEY, 0))
-        if job.verdict:
+        if job.end.verdict:
             return
         if not self._is_spent(job):
             if any([node in workers and workers[node].is_draining for node in task.running.values()]):
@@ -177,7 +178,7 @@ class Directory:
         if found:
             return min(found)[1]
         claimed = self._claims.get(name, (b"", 0.0))[0]
-        is_known = (claimed in jobs and jobs[claimed].parts_added > 0) or bool(self._records.verdict(claimed))
+        is_known = (claimed in jobs and jobs[claimed].parts.added > 0) or bool(self._records.verdict(claimed))
         return b"" if is_known else claimed
 
     def _begin(self, job: Job | None, node: NodeId, token: int) -> int:
@@ -246,10 +247,12 @@ class Directory:
         row["parent"] = short(parent) if isinstance(parent, bytes) else None
         row["cpus"], row["memory_bytes"] = task.spec.options.cpus, task.spec.options.memory_bytes
         row["restarts"] = max(self._starts(job).values(), default=1) - 1
-        row["max_restarts"], row["detached"] = _max_restarts(job), not job.is_session
+        row["max_restarts"], row["detached"] = _max_restarts(job), not job.meta.is_session
         row["age_s"] = round(now - job.started_at, 3) if job.started_at >= 0 else None
         row["exit"] = _status_of(task)
-        reason = task.failure.message if task.failure is not None and state == words.FAILED else job.stall
+        reason = (
+            task.failure.message if task.failure is not None and state == words.FAILED else job.pause.reason
+        )
         row["reason"] = words.NODE_LOST if state == words.LOST else reason
         return row
 
@@ -257,12 +260,12 @@ class Directory:
         task = task_of(job)
         if task is None:
             return words.UNKNOWN
-        if task.state == DONE or job.verdict == VERDICT_DONE:
+        if task.state == DONE or job.end.verdict == VERDICT_DONE:
             return words.EXITED
         if task.state == FAILED:
             return words.FAILED
         record = self._records.record(job.job)
-        if job.verdict or job.is_cancelled or (record is not None and record.is_cancelled):
+        if job.end.verdict or job.is_cancelled or (record is not None and record.is_cancelled):
             return words.KILLED
         if task.running:
             return words.RUNNING
@@ -281,12 +284,12 @@ class Directory:
 
 def task_of(job: Job) -> Task | None:
     """Return the task that is the process of a job, None for any other job."""
-    task = job.tasks.get(job.task_count - 1) if words.META_KEY in job.meta else None
+    task = job.tasks.get(job.counters.tasks - 1) if job.meta.is_process else None
     return task if task is not None and task.spec.options.is_process else None
 
 
 def _about(job: Job) -> dict[object, object]:
-    about = job.meta.get(words.META_KEY)
+    about = job.meta.raw.get(words.META_KEY)
     return about if isinstance(about, dict) else {}
 
 

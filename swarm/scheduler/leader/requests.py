@@ -40,7 +40,7 @@ from swarm.scheduler.replication.loans import failures_for, lost_inputs_untruste
 from swarm.scheduler.replication.snapshots import has_lost_segments
 from swarm.scheduler.term import TIMER_EXPIRE, TIMER_REQUESTS
 from swarm.wire.messages import ANSWER, FAULT, INTENT_CANCEL, INTENT_END, LEND
-from swarm.wire.processes import META_KEY, PROCESS_OPS
+from swarm.wire.processes import PROCESS_OPS
 from swarm.wire.snapshots import is_segment
 
 Answer: TypeAlias = tuple[bool, object]
@@ -128,10 +128,14 @@ class Requests:
         if is_whole or op in ("jobs", "remove", "fetched"):
             return False
         named = find_job(self._jobs, args.get("session" if op == "checkpoint" else "job"))
-        needed = [named.job] if isinstance(named, Job) and named.is_loading else []
+        needed = [named.job] if isinstance(named, Job) and named.pause.is_loading else []
         for job in [self._jobs[job_id] for job_id in self._loads]:
-            is_process = op in PROCESS_OPS and (META_KEY in job.meta or not job.meta)
-            if is_process or op == "only_on" or (op == "submitted" and (job.life[0] or not job.meta)):
+            is_process = op in PROCESS_OPS and (job.meta.is_process or not job.meta.is_known)
+            if (
+                is_process
+                or op == "only_on"
+                or (op == "submitted" and (job.meta.life[0] or not job.meta.is_known))
+            ):
                 needed.append(job.job)
         for job_id in needed:
             self._takeover.request_load(job_id, False, now)
@@ -169,18 +173,18 @@ class Requests:
         if isinstance(job, Job) and isinstance(done, int) and done >= 0:
             counts = (done, max(done, total) if isinstance(total, int) else -1)
             if script:
-                job.pool_calls = counts
+                job.client.pool_calls = counts
                 times = asked.args.get("times")
                 if isinstance(times, bytes) and len(times) <= POOL_TIMES_BYTES_MAX:
                     job.history.pool_times = times
             else:
-                job.items = counts
+                job.client.items = counts
         return (True, None)
 
     def answer_saved(self, asked: Request, now: float) -> Answer:
         """Handle a client's report of saved results, which counts only if it covers all tasks of the job."""
         job = find_job(self._jobs, asked.args.get("job"))
-        if isinstance(job, Job) and asked.args.get("tasks") == job.work_count and not job.failed:
+        if isinstance(job, Job) and asked.args.get("tasks") == job.counters.work and not job.counters.failed:
             self._results.note_saved(job, now)
         return (True, None)
 
@@ -190,7 +194,7 @@ class Requests:
         record = self._records.record(job.job) if isinstance(job, Job) else None
         if isinstance(job, Job) and record is not None and record.ended and isinstance(text, str):
             self._records.add_summary(job.job, {FAULT: text[:FAULT_SIZE_MAX]})
-            self._records.spread_intent(job.job, INTENT_END, record.ended, list(job.records))
+            self._records.spread_intent(job.job, INTENT_END, record.ended, list(job.replicas.holdings))
         return (True, None)
 
     def answer_only_on(self, asked: Request, now: float) -> Answer:
@@ -232,7 +236,7 @@ class Requests:
         if op == "jobs":
             self._listings.name_unread()
         elif op == "again" and isinstance(ended := find_job(self._jobs, args.get("job")), Job):
-            ended.has_lost_segments = has_lost_segments(ended, self._replicator)
+            ended.retry.has_lost_segments = has_lost_segments(ended, self._replicator)
         ok, value = answer_question(
             self._jobs,
             self._records,
@@ -268,12 +272,12 @@ class Requests:
         if not isinstance(job, Job):
             return ""  # the answer says why
         if index is None and op == "cancel" and args.get("abandon") is True:
-            job.is_abandoned = job.has_unfinished() or not job.is_session
+            job.client.is_abandoned = job.has_unfinished() or not job.meta.is_session
             self._term.touched[job.job] = True
         elif index is None and op == "cancel":
             self._records.intend(job.job, INTENT_CANCEL, 0, now)
             if args.get("discard") is True:
-                job.is_discarded = True
+                job.end.is_discarded = True
                 self._timers.cancel(TIMER_EXPIRE, job.job)
                 self._term.touched[job.job] = True
         elif index is None:
@@ -290,7 +294,7 @@ class Requests:
     def _cancel_futures(self, args: dict[str, object], tasks: list[object], now: float) -> dict[str, object]:
         """Cancel the tasks whose futures their submitter has cancelled; the answer names those that go on."""
         job, parts = find_job(self._jobs, args.get("job")), args.get("parts")
-        if not isinstance(job, Job) or not isinstance(parts, int) or job.parts_added < parts:
+        if not isinstance(job, Job) or not isinstance(parts, int) or job.parts.added < parts:
             return {"code": CODE_NO_MESH, "message": "not all parts of the job have reached the leader"}
         indexes = [index for index in tasks if isinstance(index, int) and not why_no_task(job, index)]
         needed: list[object] = []

@@ -53,7 +53,7 @@ def suspend(jobs: dict[JobId, Job], job: Job, mode: int, records: JobRecords, no
     """
     for concerned in with_sessions(jobs, job):
         record = records.record(concerned.job)
-        if record is None or concerned.verdict:
+        if record is None or concerned.end.verdict:
             continue
         value = next_value(record.suspensions, mode)
         if value != record.suspensions:
@@ -66,7 +66,7 @@ def with_sessions(jobs: dict[JobId, Job], job: Job) -> list[Job]:
     found = [job]
     for parent in found:  # which grows meanwhile
         name = short(parent.job)
-        found.extend([other for other in jobs.values() if other.life[0] == name and other not in found])
+        found.extend([other for other in jobs.values() if other.meta.life[0] == name and other not in found])
     return found
 
 
@@ -79,9 +79,11 @@ def take_suspension(job: Job, records: JobRecords, is_lost: bool, unpacked_max: 
     record = records.record(job.job)
     if record is None:
         return
-    stored_count = min(len(job.tasks) - job.tasks.packed_count - 2 * unpacked_max, job.done - job.data)
+    stored_count = min(
+        len(job.tasks) - job.tasks.packed_count - 2 * unpacked_max, job.counters.done - job.counters.data
+    )
     shortage = records.budget.why_paused(job.job, record, stored_count)
-    if record.suspensions or job.is_suspended or is_lost or shortage:
+    if record.suspensions or job.pause.is_suspended or is_lost or shortage:
         heed(job, record, is_lost, shortage)
 
 
@@ -89,22 +91,20 @@ def heed(job: Job, record: JobRecord, is_lost: bool = False, shortage: str = "")
     """Apply what the record says: let the job stand still or go on, and take back what runs of it."""
     mode = STANDS_STILL if is_lost or record.is_oversized else record.suspensions % MODE_COUNT
     mode = FINISHES if shortage and mode == GOES_ON else mode
-    is_suspended = mode != GOES_ON and not job.verdict
-    if is_suspended != job.is_suspended:
-        job.is_suspended = is_suspended
-        job.stall = ""
-        job.changed = True
+    is_suspended = mode != GOES_ON and not job.end.verdict
+    job.pause.set_suspended(is_suspended)
     if not is_suspended:
         return
     name = short(job.job)[:8]
-    job.stall = shortage or f"suspended: `swarm continue {name}` lets it go on"
+    why = shortage or f"suspended: `swarm continue {name}` lets it go on"
     if is_lost:
-        job.stall = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
-    if is_lost and job.is_abandoned:
-        job.stall = "its script was restarted and has no use for it; it is cancelled when the script ends"
-    if mode == FINISHES or not job.running:
+        why = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
+    if is_lost and job.client.is_abandoned:
+        why = "its script was restarted and has no use for it; it is cancelled when the script ends"
+    job.pause.explain(why)
+    if mode == FINISHES or not job.counters.running:
         return
     for task in job.tasks.unpacked():
         for attempt, node in list(task.running.items()):
-            job.stopped.append((task.index, attempt, node))
+            job.outbox.stopped.append((task.index, attempt, node))
             job.give_back(task, attempt)

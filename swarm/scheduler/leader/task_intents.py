@@ -18,8 +18,9 @@ from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE, short
 from swarm.scheduler.jobs.groups import has_readers_left
-from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
-from swarm.scheduler.jobs.task_states import READY, STATE_NAMES, Task
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE, VERDICT_FAILED, VERDICTS
+from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
 from swarm.scheduler.leader.suspension import GOES_ON, MODE_COUNT, STANDS_STILL, mode_asked, next_value
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import SUSPENSIONS_MAX, TASK_INTENTS_MAX, JobRecords
@@ -44,16 +45,16 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
     known = {} if record is None else record.task_intents
     before = known.get(task.index, 0)
     name = f"task {task.spec.name!r} of job {short(job.job)}"
-    if task.index in job.groups:
+    if task.index in job.groups.by_task:
         return f"{name} only groups the results of others and never runs; see `swarm job {short(job.job)}`"
     if before == IS_CANCELLED:
         advice = "`swarm retry` runs it when its job has ended"
-        if job.is_session:
+        if job.meta.is_session:
             advice = "the program that submitted it has to do so again"
         return "" if op == "cancel" else f"{name} was cancelled; {advice}"
     # One that was suspended as it ended would stand still if it had to run again: `continue` is for that too.
-    if job.verdict or (task.is_final() and op != "continue"):
-        return f"{name} has ended ({STATE_NAMES[task.state] if task.is_final() else job.verdict})"
+    if job.end.verdict or (task.is_final() and op != "continue"):
+        return f"{name} has ended ({STATE_NAMES[task.state] if task.is_final() else job.end.verdict})"
     if op == "cancel" and task.lost is not None:
         return f"{name} was done and runs again, as its result was lost; cancel the tasks that wait for it"
     value = IS_CANCELLED if op == "cancel" else next_value(before, mode_asked(op, args))
@@ -68,7 +69,7 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
 
 def is_needed(job: Job, task: Task) -> bool:
     """Return whether a task must go on although its future was cancelled: the job would suffer else."""
-    return has_readers_left(job, task) or task.lost is not None or job.fails_whole or not job.is_session
+    return has_readers_left(job, task) or task.lost is not None or job.fails_whole or not job.meta.is_session
 
 
 def cancellation_of(task: Task) -> Completion:
@@ -83,13 +84,13 @@ def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> 
     if record is None or not record.task_intents:
         return
     # Then a success has crossed each cancel, and may be on its way here. A session is done with failures too.
-    is_done = _has_ended_as(record, VERDICT_DONE) and not job.is_session
+    is_done = _has_ended_as(record, VERDICT_DONE) and not job.meta.is_session
     for index, value in record.task_intents.items():
-        if index not in job.tasks or not job.may_run(index):
+        if index not in job.tasks or not job.checkpoints.may_run(index):
             continue
         task = job.tasks[index]
         mode = GOES_ON if value == IS_CANCELLED or is_done else value % MODE_COUNT
-        is_news = (mode != GOES_ON) != (index in job.suspended_tasks)
+        is_news = (mode != GOES_ON) != (index in job.pause.tasks)
         if is_news:
             _set_suspended(job, task, mode != GOES_ON)
         if task.is_final() or is_done:
@@ -114,11 +115,6 @@ def _has_ended_as(record: JobRecord, verdict: str) -> bool:
 
 
 def _set_suspended(job: Job, task: Task, is_suspended: bool) -> None:
-    job.changed = True
-    if is_suspended:
-        job.suspended_tasks[task.index] = True
-        return
-    del job.suspended_tasks[task.index]
-    job.stall = ""
-    if task.state == READY:
-        job.push_back(task)
+    job.pause.set_task_suspended(task.index, is_suspended)
+    if not is_suspended:
+        job.ready.push(task)

@@ -53,7 +53,12 @@ class Batching:
         return self._slots >= SLOTS_MIN and self._has_plenty(job, task)
 
     def _has_plenty(self, job: Job, task: Task) -> bool:
-        if not self._is_on or job.ready_count <= self._slots or job.has_validation or job.caller is not None:
+        if (
+            not self._is_on
+            or job.counters.ready <= self._slots
+            or job.classes.has_validation
+            or job.meta.caller is not None
+        ):
             return False
         return self._estimates.is_measured(task) and not job.begins_chain(task)  # results would pile up
 
@@ -61,7 +66,7 @@ class Batching:
         """Note the node for a task. Only a node with a task queued for each slot may delay reports."""
         if self.covers(job, task):
             self._queued_until = now + DRAIN_S
-        elif not (job.has_commands() and self._has_plenty(job, task)):
+        elif not (job.meta.has_commands and self._has_plenty(job, task)):
             return
         if worker.cpus >= 2 * worker.slots:
             self._pauses_s[worker.node] = extra_window_s(self._estimates.task_s(task) / worker.speed) / 2

@@ -55,7 +55,7 @@ class ColdStarts:
     def note_given(self, job: Job, task: Task, attempt: int, worker: Worker, now: float) -> None:
         """Take that a node was given an attempt."""
         environment = environment_number(task.spec.options.environment)
-        if worker.is_starting(environment) and can_be_planned(job, task, now) and not job.has_commands():
+        if worker.is_starting(environment) and can_be_planned(job, task, now) and not job.meta.has_commands:
             self._waiting[job.job, task.index, attempt] = _Waiting(job, task, worker, environment)
             self.due_at = min(self.due_at, now + LOOK_S)
 

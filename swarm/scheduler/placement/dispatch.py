@@ -64,7 +64,7 @@ from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows
 from swarm.wire.facts import Completion
-from swarm.wire.job_part import AVOID, TaskOptions
+from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -209,9 +209,9 @@ class Dispatcher:
         worker = self.workers.get(completion.node)
         speed = 1.0 if worker is None else worker.speed
         outputs = completion.outputs or []
-        if job.has_commands() and worker is not None:
+        if job.meta.has_commands and worker is not None:
             self.maps.times_of(job, self.now).note_success(task, worker, completion, self.now)
-        if job.has_steps and outputs and not outputs[-1].size:
+        if job.meta.has_steps and outputs and not outputs[-1].size:
             return  # a batch without items says nothing about the others
         self.planner.note_run(job, task, completion.duration_s * speed)
         load = 1.0 if worker is None else min((worker.cpus + 1) / max(worker.slots, 1.0), 1.0)
@@ -227,7 +227,7 @@ class Dispatcher:
         """Give out what can be given out now."""
         self.nesting.begin(jobs, self._listed, now)
         for job in jobs:
-            if job.stall and not job.ready_count and not job.is_suspended:
+            if job.pause.reason and not job.counters.ready and not job.pause.is_suspended:
                 self._note_stall(job, "")
         shares = self.shares
         self.experience.forgive(self.workers, now)
@@ -237,8 +237,8 @@ class Dispatcher:
             self.policy(self, jobs, now)
         else:
             for job in jobs:
-                if job.review is not None and not job.is_suspended:
-                    self._place_second_runs(job, job.review, now)
+                if job.quorums.review is not None and not job.pause.is_suspended:
+                    self._place_second_runs(job, job.quorums.review, now)
             self.maps.begin(jobs)
             shares.begin(jobs, self.workers, self._listed, now)
             while (served := shares.next_job()) is not None:
@@ -246,7 +246,7 @@ class Dispatcher:
             for node, attempts in shares.finish(now).items():
                 self.retract(node, attempts)
             for job in jobs:
-                if job.has_commands():
+                if job.meta.has_commands:
                     self._effects.extend(self.maps.stop_losers(job, self.workers, now))
                     self._effects.extend(self.maps.take_over(job, self._listed, now))
             if self._cold_starts.due_at <= now:
@@ -266,7 +266,7 @@ class Dispatcher:
             task.why = WHY_AWAITS_CHECK
             if until > now:
                 self.planner.wake_at = min(self.planner.wake_at, until)
-            elif task.index not in job.suspended_tasks:
+            elif task.index not in job.pause.tasks:
                 workers = without_failed_builds(job, task, workers, now)
                 worker = self.choose(job, task, workers, now)
                 if worker is None:
@@ -278,7 +278,7 @@ class Dispatcher:
 
     def _take_turn(self, job: Job, most: int, now: float) -> int:
         """Give out so many runs of a job at most; those of begun tasks with a quorum go first."""
-        if not job.has_validation:
+        if not job.classes.has_validation:
             return self._place_some(job, most, now)
         placed = self.redundancy.give_runs(job, most, now)
         placed += self._place_some(job, most - placed, now)
@@ -303,10 +303,10 @@ class Dispatcher:
         job = course.job
         placed = 0
         stall = ""
-        for options, klass in job.classes.items():
-            if options.python or (options.environment and job.ready[klass]):
+        for options, klass in job.classes.by_options.items():
+            if options.python or (options.environment and job.ready.heaps[klass]):
                 note_unfit(job, options, self._listed, now)
-            if not job.ready[klass]:
+            if not job.ready.heaps[klass]:
                 continue
             workers = self._fitting.get(options)
             if workers is None:
@@ -316,11 +316,13 @@ class Dispatcher:
             if workers and not too_few:
                 placed += self._place_class(course, klass, workers, most - placed, now)
                 continue
-            task = job.pop_ready(klass)  # what the heap has may have ended
+            task = job.ready.pop(job.tasks, klass)  # what the heap has may have ended
             if task is not None:
-                job.push_back(task)
+                job.ready.push(task)
                 stall = too_few or self._why_nothing_fits(task)
-        self._note_stall(job, stall or job.disagreement or self._why_put_off(job) or _why_suspended(job))
+        self._note_stall(
+            job, stall or job.quorums.disagreement or self._why_put_off(job) or _why_suspended(job)
+        )
         return placed
 
     def _place_class(self, course: Course, klass: int, workers: list[Worker], most: int, now: float) -> int:
@@ -330,12 +332,12 @@ class Dispatcher:
         confined = 0
         passed: list[tuple[Task, list[Worker]]] = []
         while placed < most and len(passed) < PASSED_MAX:
-            task = job.pop_ready(klass)
+            task = job.ready.pop(job.tasks, klass)
             if task is None:
                 break
             if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
                 continue
-            if job.has_commands() and self.maps.covers(
+            if job.meta.has_commands and self.maps.covers(
                 job, task, workers, self.batching.covers(job, task), now
             ):
                 if not self._place_command(job, task, workers, now):
@@ -343,18 +345,18 @@ class Dispatcher:
                 placed += 1
                 continue
             if planner.wants(course, task, now):
-                job.push_back(task)
+                job.ready.push(task)
                 if planner.plan(course, task, now):
                     continue
                 break
-            may_lack = job.misses_program or task.spec.options.environment != b""
+            may_lack = job.left_out.misses_program or task.spec.options.environment != b""
             able = without_failed_builds(job, task, workers, now) if may_lack else workers
             able = prefer_warm(task, able) if task.retractions else able
             able = planner.measuring(course, task, able, now)
-            able = able if job.review is None else without_paused(job, able)
-            able = self.redundancy.for_first_run(job, task, able, now) if job.has_validation else able
+            able = able if job.quorums.review is None else without_paused(job, able)
+            able = self.redundancy.for_first_run(job, task, able, now) if job.classes.has_validation else able
             near = self.locality.nearest(task, able, now)
-            why_near = WHY_INPUTS_THERE if near or AVOID not in job.meta else WHY_AWAY
+            why_near = WHY_INPUTS_THERE if near or job.meta.avoided is None else WHY_AWAY
             near = near or away_from_sender(job, task, able, now)
             if not near and len(job.payload_of(task)) >= REFERRED_BYTES_MIN:
                 near = self._with_payload(job, task, able, now)
@@ -371,14 +373,16 @@ class Dispatcher:
                 confined += 1
             else:
                 self.shares.note_full(job, task.spec.options)
-                job.push_back(task)
+                job.ready.push(task)
                 break
         return placed + self._place_passed(job, passed, most - placed, now)
 
     def _place_command(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
         """Give out the next task of a map, or put it back; return whether it was given out."""
         able = self.nesting.admitting(job, task, without_failed_builds(job, task, workers, now))
-        worker = self.maps.choose(job, task, able if job.review is None else without_paused(job, able), now)
+        worker = self.maps.choose(
+            job, task, able if job.quorums.review is None else without_paused(job, able), now
+        )
         if worker is not None:
             task = self.maps.nearest(job, task, worker, workers, now)
             self.batching.note_chosen(worker, job, task, now)
@@ -386,7 +390,7 @@ class Dispatcher:
             return True
         if task.why != WHY_AWAITS_NODE:
             self.shares.note_full(job, task.spec.options)
-        job.push_back(task)
+        job.ready.push(task)
         return False
 
     def _with_payload(self, job: Job, task: Task, able: list[Worker], now: float) -> list[Worker]:
@@ -403,7 +407,7 @@ class Dispatcher:
         if not (link_bytes_s and cores and self.estimates.is_measured(task)) or task.failed_on:
             return []
         size = len(job.payload_of(task)) + max(self.estimates.output_bytes(task, 0), 0.0)
-        task_s, is_lent = self.estimates.task_s(task), task.index in job.calls.held
+        task_s, is_lent = self.estimates.task_s(task), task.index in job.inputs.calls.held
         run_s, carry_s = task_s * task.spec.options.cpus / cores, size / link_bytes_s
         # A lent call would cross the leader's link both ways, which it has to share with the client. More
         # nodes do not widen that link, so they get only what piles up in front of the holders.
@@ -427,7 +431,7 @@ class Dispatcher:
                 self._start(job, task, worker, False)
                 placed += 1
             else:
-                job.push_back(task)
+                job.ready.push(task)
                 self.planner.wake_at = min(self.planner.wake_at, math.inf if is_due else task.local_until)
         return placed
 
@@ -436,15 +440,15 @@ class Dispatcher:
         admitting = self.nesting.admitting(job, task, able)
         is_batched = self.batching.covers(job, task)
         worker = choose_worker(job, task, admitting, self.estimates, self._config, now, is_batched)
-        if worker is not None and (is_batched or job.has_commands()):
+        if worker is not None and (is_batched or job.meta.has_commands):
             self.batching.note_chosen(worker, job, task, now)
         return worker or self.nesting.lender(job, task, able)
 
     def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
         """Let a task wait outside its heap that cannot run anywhere now; return whether it does."""
-        if job.suspended_tasks and task.index in job.suspended_tasks:
+        if job.pause.tasks and task.index in job.pause.tasks:
             return True  # it is pushed back when it may go on
-        if job.review is not None and is_open(job, task):
+        if job.quorums.review is not None and is_open(job, task):
             return True  # likewise
         if task.tally is not None:
             self.redundancy.begin(job, task)
@@ -470,9 +474,9 @@ class Dispatcher:
                 f"waiting: {name_of(away, self.names)} is away, and no other node gets the packages of task "
                 f"{task.spec.name!r}: {task.build_error}"
             )
-        elif job.calls.lacks(task.index):
+        elif job.inputs.calls.lacks(task.index):
             why = f"waiting: its client has to send task {task.spec.name!r} again; wake it if it sleeps"
-        elif job.has_brought and lacking_data(job, task) >= 0:
+        elif job.inputs.has_brought and lacking_data(job, task) >= 0:
             why = self._why_no_input(job, task)
         elif (now < self._cuts_until or reasons) and self.relay is not None:
             why = self.relay(job, task, without_avoided(task, workers), now)
@@ -487,7 +491,7 @@ class Dispatcher:
 
     def _why_no_input(self, job: Job, task: Task) -> str:
         """Name the nodes to start. A leader that has not seen the input go names all that are away."""
-        away = [node for node in job.lost_with if node not in self.workers]
+        away = [node for node in job.inputs.lost_with if node not in self.workers]
         away = away or [node for node in self.names if node not in self.workers]
         names = ", ".join(sorted({name_of(node, self.names) for node in away})[:NAMED_MAX])
         return (
@@ -505,10 +509,10 @@ class Dispatcher:
         return ""
 
     def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
-        if job.groups and needs_slices(job, task, worker.node):
+        if job.groups.by_task and needs_slices(job, task, worker.node):
             self._describe_groups(job, task, worker.node, job.slice_tasks)
             task.not_before = self.now + DESCRIBING_PAUSE_S
-            job.push_back(task)
+            job.ready.push(task)
             return
         self.shares.note_given(task.spec.options)
         self.give(job, task, worker, False, is_planned)  # a plan may leave other nodes idle on purpose
@@ -544,11 +548,8 @@ class Dispatcher:
         return f"waiting: no node can run task {name!r}; one was ruled out because {why}"
 
     def _note_stall(self, job: Job, stall: str) -> None:
-        if job.stall != stall:
-            job.stall = stall
-            job.changed = True
-            if stall:
-                self._effects.append(Notify("job_stalled", {"job": short(job.job), "reason": stall}))
+        if job.pause.report(stall) and stall:
+            self._effects.append(Notify("job_stalled", {"job": short(job.job), "reason": stall}))
 
     def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool, is_fixed: bool = False) -> None:
         """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
@@ -561,7 +562,7 @@ class Dispatcher:
             job.layers.link(job.tasks, task, layers)
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
-        if spec.kind == KIND_SCRIPT and job.is_single() and not job.has_validation:
+        if spec.kind == KIND_SCRIPT and job.is_single() and not job.classes.has_validation:
             self.scripts_given.append((job.job, task.index, attempt, worker))
         is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)
@@ -585,9 +586,9 @@ class Dispatcher:
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
         order.is_intermediate = self._is_intermediate(job, task)
         order.digest_key = digest_key = self._digest_key(job, task)
-        if job.has_numbered_steps or stack is not None:
+        if job.meta.has_numbered_steps or stack is not None:
             leave_layers_remote(job, task, worker, order)
-        if job.home and job.has_commands():
+        if job.client.home and job.meta.has_commands:
             prefer_peers(job, task, worker, order)
         row = order.to_wire()
         if _is_overloaded(order):
@@ -599,23 +600,23 @@ class Dispatcher:
         if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
             refer_to_payload(row, task.part, order.payload)
         self._assign.setdefault(worker.node, []).append(row)
-        if job.is_attached and worker.node in job.home:
+        if job.client.is_attached and worker.node in job.client.home:
             self._own.setdefault(worker.node, {})[job.job] = True
 
     def _digest_key(self, job: Job, task: Task) -> bytes:
         """Return none where nodes are not trusted, since all know the key."""
-        if task.spec.kind != KIND_PYTHON or task.spec.signature or job.has_validation:
+        if task.spec.kind != KIND_PYTHON or task.spec.signature or job.classes.has_validation:
             return b""
-        return job.digest_key
+        return job.meta.digest_key
 
     def _is_intermediate(self, job: Job, task: Task) -> bool:
         """Return whether only tasks need a task's result, and can fetch it from its node.
 
         The members of a group with several readers travel in its description, once for all tasks of a node.
         """
-        if task.is_kept or not task.dependents or job.has_validation or job.has_steps:
+        if task.is_kept or not task.dependents or job.classes.has_validation or job.meta.has_steps:
             return False
-        if task.dependents[0] in job.groups:
+        if task.dependents[0] in job.groups.by_task:
             group = job.tasks[task.dependents[0]]
             if len(group.dependents) != 1 or group.spec.payload or group.index in job.fan_outs.templates:
                 return False
@@ -634,7 +635,7 @@ class Dispatcher:
         return attempt
 
     def _describe_groups(self, job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -> None:
-        if job.groups and (rows := describe_groups(job, task, node, most)):
+        if job.groups.by_task and (rows := describe_groups(job, task, node, most)):
             self._bring.setdefault(node, []).extend(rows)
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
@@ -643,7 +644,9 @@ class Dispatcher:
         # The run of a command may not count, which only its review can tell.
         if task.spec.kind == KIND_PROGRAM and task.spec.options.environment:
             return
-        while not worker.quarantine and task.lost is None and not job.unsure and not job.has_steps:
+        while (
+            not worker.quarantine and task.lost is None and not job.counters.unsure and not job.meta.has_steps
+        ):
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:
                 break  # units would be held for it before it can start
@@ -675,7 +678,7 @@ class Dispatcher:
         earliest = math.inf
         for entry in self.delayed:
             if entry[0] <= now:
-                entry[1].push_back(entry[2])
+                entry[1].ready.push(entry[2])
             else:
                 waiting.append(entry)
                 earliest = min(earliest, entry[0])
@@ -695,9 +698,9 @@ class Dispatcher:
 
     def cancel_stopped(self, job: Job) -> None:
         """Tell nodes of the attempts of a job that are of no use any more."""
-        for index, attempt, node in job.stopped:
+        for index, attempt, node in job.outbox.stopped:
             self.cancel(job, index, attempt, node)
-        job.stopped = []
+        job.outbox.stopped = []
 
     def release_idle(self, job: Job, may_pack: bool = True) -> None:
         """Tell nodes of the outputs of a job that nobody needs any more, and pack what has ended."""
@@ -706,12 +709,12 @@ class Dispatcher:
             for index, output, holders in job.layers.dropped:
                 self.release(job, index, output + 1, holders, output)
             job.layers.dropped = []
-        for index in job.released:
+        for index in job.outbox.released:
             holders = give_up_outputs(job.tasks[index])
             self.release(job, index, job.tasks[index].output_count(), holders)
-        job.released = []
+        job.outbox.released = []
         # At its end nearly all tasks of a job are due, which would take a board longer than an election.
-        most = job.slice_tasks // 2 + 1 if job.verdict else INDEX_MAX
+        most = job.slice_tasks // 2 + 1 if job.end.verdict else INDEX_MAX
         for task, holders in job.pack_finished(most if may_pack else 0):
             self.release(job, task.index, task.spec.output_count, holders)
 
@@ -810,12 +813,12 @@ class Dispatcher:
 
 def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
     """Return whether another node has the part of a task. One that has lost it gives the task back."""
-    holding = job.records.get(worker.node)
+    holding = job.replicas.holdings.get(worker.node)
     is_able = not worker.is_leader and not task.retractions
-    if task.index in job.calls.held:
-        return is_able and worker.node == job.calls.held[task.index].entry
+    if task.index in job.inputs.calls.held:
+        return is_able and worker.node == job.inputs.calls.held[task.index].entry
     is_kept = holding is not None and task.part in holding.parts
-    return is_able and (is_kept or worker.node in job.passed_by.get(task.part, []))
+    return is_able and (is_kept or worker.node in job.replicas.passed_by.get(task.part, []))
 
 
 def _is_overloaded(order: Assignment) -> bool:
@@ -854,7 +857,7 @@ def _surplus(victim: Worker, idle: list[Worker]) -> list[AttemptKey]:
 
 def _why_suspended(job: Job) -> str:
     """Return that a task could run and is suspended, "" when none is."""
-    for index in job.suspended_tasks:
+    for index in job.pause.tasks:
         if job.tasks[index].state == READY:
             return f"task {index} is suspended: `swarm continue {short(job.job)[:8]} {index}` lets it go on"
     return ""

@@ -21,7 +21,9 @@ DESCRIBED_BYTES_MAX: Final = 1024 * 1024
 
 
 def _undescribed(job: Job, task: Task, node: NodeId) -> list[Task]:
-    groups = [job.tasks[index] for index in dict.fromkeys(task.spec.inputs[::2]) if index in job.groups]
+    groups = [
+        job.tasks[index] for index in dict.fromkeys(task.spec.inputs[::2]) if index in job.groups.by_task
+    ]
     return [group for group in groups if group.outputs is not None and node not in group.copies]
 
 
@@ -48,7 +50,7 @@ def describe_groups(job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -
         inputs, room = group.spec.inputs, DESCRIBED_BYTES_MAX
         for position in range(0, len(inputs), 2):
             member, output = job.tasks[inputs[position]], inputs[position + 1]
-            if member.index in job.groups:  # the template of a fan-out without items
+            if member.index in job.groups.by_task:  # the template of a fan-out without items
                 continue
             if member.outputs is None:
                 assert member.failure is not None, (
@@ -79,7 +81,7 @@ def missing_group_bytes(job: Job, group: Task, node: NodeId, reader: Task) -> in
     """
     if node in group.copies and not group.spec.payload:
         return 0  # an earlier reader brings the members there
-    known = job.groups[group.index]
+    known = job.groups.by_task[group.index]
     if node not in known:
         inputs, total = group.spec.inputs, 0
         sample_count = max(job.slice_tasks // len(reader.spec.inputs), 1)

@@ -58,13 +58,13 @@ def leave_out(
     job: Job, task: Task, worker: Worker, exclusion: Exclusion, workers: list[Worker], now: float
 ) -> bool:
     """Have a job's tasks with the same program avoid a node; return whether they have not done so yet."""
-    job.misses_program = True
+    job.left_out.misses_program = True
     if not (need := program_of(job, task)):
         return False
     is_new = worker.may_build(need, now)
     worker.avoid(need, exclusion.why, now, now + exclusion.pause_s)
     _note_passed_over(job, task.spec.options, worker, need, workers)
-    row = job.left_out.get((worker.node, need), [])
+    row = job.left_out.rows.get((worker.node, need), [])
     if exclusion.program and row[1:] == [exclusion.why, ""]:
         systems = [tag.removeprefix(OS_TAG) for tag in worker.machine_tags if tag.startswith(OS_TAG)]
         row.extend([exclusion.program, "".join(systems)])
@@ -78,7 +78,7 @@ def note_kept_home(job: Job, why: str) -> None:
 
 def program_of(job: Job, task: Task) -> bytes:
     """Return what is equal for a job's tasks with one program or function; b"" until a node is left out."""
-    if not job.misses_program:
+    if not job.left_out.misses_program:
         return b""
     if task.spec.kind != KIND_PROGRAM:
         return b"function " + job.job + str(task.spec.function).encode()
@@ -97,12 +97,12 @@ def _note_passed_over(
     job: Job, options: TaskOptions, worker: Worker, need: bytes, workers: list[Worker]
 ) -> None:
     """Note a node unless no other fits: then the task's own error says it all."""
-    if (worker.node, need) not in job.left_out and not worker.why_unfit(options):
+    if (worker.node, need) not in job.left_out.rows and not worker.why_unfit(options):
         if any([other is not worker and not other.why_unfit(options) for other in workers]):
             _note(job, worker.node, need, worker.failed_builds[need][1], "")
 
 
 def _note(job: Job, node: NodeId, need: bytes, why: str, python: str) -> None:
-    if (node, need) not in job.left_out and len(job.left_out) < ROWS_MAX:
-        job.left_out[(node, need)] = [node, why, python]
-        job.changed = True
+    if (node, need) not in job.left_out.rows and len(job.left_out.rows) < ROWS_MAX:
+        job.left_out.rows[(node, need)] = [node, why, python]
+        job.outbox.note_change()

@@ -15,7 +15,7 @@ from swarm.core.rounding import to_ms
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Worker
-from swarm.wire.job_part import AVOID, Read
+from swarm.wire.job_part import Read
 
 PASSED_MAX: Final = 64
 """So many tasks of a kind are passed over in one pass."""
@@ -33,8 +33,8 @@ def is_preferred(task: Task, worker: Worker) -> bool:
 
 def away_from_sender(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
     """Return the nodes that a detached script prefers; [] once it has failed, perhaps for their size."""
-    avoided = job.meta.get(AVOID)
-    if not isinstance(avoided, list) or task.failures or task.deaths or task.node_faults:
+    avoided = job.meta.avoided
+    if avoided is None or task.failures or task.deaths or task.node_faults:
         return []
     task.local_until = task.local_until or now + PREFERRED_WAIT_S
     others = [one for one in workers if one.node not in avoided and one.node not in (task.failed_on or [])]

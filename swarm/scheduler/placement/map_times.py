@@ -41,7 +41,7 @@ def size_of(job: Job, task: Task) -> float:
 
 
 def _fetched_bytes(job: Job, task: Task, node: NodeId) -> int:
-    return missing_bytes(job, task, node) - (unread_bytes(job, task, node) if job.has_steps else 0)
+    return missing_bytes(job, task, node) - (unread_bytes(job, task, node) if job.meta.has_steps else 0)
 
 
 def _stage_of(task: Task) -> str:
@@ -110,25 +110,25 @@ class MapTimes:
 
     def units_of(self, task: Task) -> float:
         """Return what a task's run time is taken to be proportional to."""
-        if not self.job.has_steps:
+        if not self.job.meta.has_steps:
             return size_of(self.job, task)
         stage = self._stages.get(_stage_of(task))
         return max(self.runs.units.value, GUESS_MIN_S) if stage is None else stage.value
 
     def is_measured(self, task: Task) -> bool:
         """Return whether a task like this one has ended."""
-        if self.job.has_steps and len(self._stages) < STAGES_MAX:
+        if self.job.meta.has_steps and len(self._stages) < STAGES_MAX:
             return _stage_of(task) in self._stages
         return len(self.by_node) > 0
 
     def note_success(self, task: Task, worker: Worker, completion: Completion, now: float) -> None:
         """Learn from a run. Its download shared the link with the others, as the next one will."""
         size, node, took_s = size_of(self.job, task), worker.node, max(completion.duration_s, 0.001)
-        is_cold, stage = node not in self.by_node, _stage_of(task) if self.job.has_steps else ""
-        if not self.job.has_steps or (
+        is_cold, stage = node not in self.by_node, _stage_of(task) if self.job.meta.has_steps else ""
+        if not self.job.meta.has_steps or (
             completion.outputs and completion.outputs[-1].size
         ):  # else it had no items
-            if self.job.has_steps and (stage in self._stages or len(self._stages) < STAGES_MAX):
+            if self.job.meta.has_steps and (stage in self._stages or len(self._stages) < STAGES_MAX):
                 self._stages.setdefault(stage, Mean(FAMILY_WEIGHT)).add(took_s * self.speed(worker, now))
                 self._stage_runs[node, stage] = self._stage_runs.get((node, stage), 0) + 1
             units = self.units_of(task)
@@ -183,7 +183,11 @@ class MapTimes:
 
     def return_s(self, worker: Worker) -> float:
         """Return how long a result needs from a node to the submitter."""
-        return 0.0 if worker.node in self.job.home else self._carry_s(worker.node, self._result_bytes.value)
+        return (
+            0.0
+            if worker.node in self.job.client.home
+            else self._carry_s(worker.node, self._result_bytes.value)
+        )
 
     def _carry_s(self, node: NodeId, size_bytes: float) -> float:
         rate = self._fetches.get(node)

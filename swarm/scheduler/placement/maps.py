@@ -83,7 +83,7 @@ class Maps:
         """Begin a pass."""
         self.wake_at, self._waiting_jobs = math.inf, 0
         for job in jobs:
-            if job.ready_count and not job.stall:
+            if job.counters.ready and not job.pause.reason:
                 self._waiting_jobs += 1
 
     def covers(self, job: Job, task: Task, workers: list[Worker], is_batched: bool, now: float) -> bool:
@@ -91,13 +91,13 @@ class Maps:
         times = self.times_of(job, now)
         if task.index not in times.takers:
             if size_of(job, task) >= 2 * LARGE_BYTES:
-                if not job.home:
+                if not job.client.home:
                     return False  # its inputs are spread over the nodes, and a plan follows them
             elif is_batched or (times.is_measured(task) and times.runs.seconds.value < TINY_S):
                 return False
         is_spread = False
         for worker in workers:
-            if worker.node in job.home:
+            if worker.node in job.client.home:
                 times.home_share = worker.cpu_share if now < worker.cpu_share_until else 1.0
             if worker.quarantine or worker.cut_from or worker.copies_nothing:
                 return False
@@ -119,7 +119,7 @@ class Maps:
         for worker in workers:
             run_s = times.run_s(worker, size, now)
             may_queue = times.is_measured(task) and (
-                run_s < 3 * QUEUE_S or new_task_count(job) > 2 * job.slots
+                run_s < 3 * QUEUE_S or new_task_count(job) > 2 * job.ready.slots
             )
             depth = (
                 min(2 + int(QUEUE_S / run_s), DEPTH_MAX) if may_queue and worker.node in times.by_node else 0
@@ -127,7 +127,7 @@ class Maps:
             if worker.has_room(options, run_s * worker.speed, False, self._config, False, depth):
                 end_s = max(times.free_in_s(worker, now)[0], times.fetch_s(worker, task))
                 end_s += run_s + times.return_s(worker)
-                order = end_s * (1.0 + worker.reluctance) * (ALIKE if worker.node in job.home else 1.0)
+                order = end_s * (1.0 + worker.reluctance) * (ALIKE if worker.node in job.client.home else 1.0)
                 if order < best_order:
                     best, best_s, best_order = worker, end_s, order
         if best is None:
@@ -142,18 +142,18 @@ class Maps:
 
     def nearest(self, job: Job, task: Task, worker: Worker, workers: list[Worker], now: float) -> Task:
         """Return what a node is to run: this task, or one of the next few whose input it has already."""
-        if not job.lent or task.attempts or missing_bytes(job, task, worker.node) < LARGE_BYTES:
+        if not job.inputs.lent or task.attempts or missing_bytes(job, task, worker.node) < LARGE_BYTES:
             return task
         passed, found, size_max = [task], task, MARGIN * size_of(job, task)
         while found is task and len(passed) <= NEAR_TASKS * len(workers):
-            if (other := job.pop_ready(task.klass)) is None:
+            if (other := job.ready.pop(job.tasks, task.klass)) is None:
                 break
             passed.append(other)
             if missing_bytes(job, other, worker.node) < LARGE_BYTES and size_of(job, other) <= size_max:
                 if not other.attempts and self.covers(job, other, workers, False, now):
                     found, other.why = other, task.why
         for other in [one for one in passed if one is not found]:
-            job.push_back(other)
+            job.ready.push(other)
         return found
 
     def _are_others_sooner(
@@ -162,7 +162,7 @@ class Maps:
         """Return whether the other nodes can return all ready tasks within some time; note which is first."""
         job, options = times.job, task.spec.options
         size = times.units_of(task)
-        usual, most = size if job.has_steps else times.runs.units.value or size, 0.0
+        usual, most = size if job.meta.has_steps else times.runs.units.value or size, 0.0
         for worker in workers:
             most += worker.slots * (1.0 + within_s / times.run_s(worker, usual, now))
         if most < new_task_count(job):
@@ -192,7 +192,7 @@ class Maps:
         effects: list[Effect] = []
         for key, node in list(times.racers.items()):
             is_there = node in workers and workers[node].has_reported  # a node that reports ends its races
-            if not is_there or job.verdict or job.is_suspended or job.is_final_task(key[1]):
+            if not is_there or job.end.verdict or job.pause.is_suspended or job.is_final_task(key[1]):
                 del times.racers[key]
                 times.finished.pop(key[1], None)
                 if is_there:
@@ -201,12 +201,12 @@ class Maps:
 
     def take_over(self, job: Job, workers: list[Worker], now: float) -> list[Effect]:
         """After a pass, ask for those last tasks of a map that idle nodes would end sooner."""
-        if new_task_count(job) or not job.running or job.is_suspended:
+        if new_task_count(job) or not job.counters.running or job.pause.is_suspended:
             return []
         times = self.times_of(job, now)
         idle = [worker for worker in without_paused(job, workers) if worker.cpus < worker.slots]
         is_measured = len(times.by_node) > 0 or times.computes
-        idle = idle if is_measured else [worker for worker in idle if worker.node in job.home]
+        idle = idle if is_measured else [worker for worker in idle if worker.node in job.client.home]
         free = {worker.node: worker.slots - worker.cpus for worker in idle}
         if not idle or all([one.host == idle[0].host for one in workers]):
             return []
@@ -258,7 +258,7 @@ class Maps:
         for worker in idle:
             if times.finished.get(task.index) == worker.node and self._is_free(worker, task):
                 return worker if times.return_s(worker) < best_s else None
-            is_known = worker.node in times.by_node or worker.node in job.home
+            is_known = worker.node in times.by_node or worker.node in job.client.home
             if task.retractions + 1 >= RETRACTIONS_MAX and not is_known:
                 continue  # it may have become slow since it was measured, and the task would have to stay
             is_tried = is_known or now < worker.cpu_share_until
@@ -280,7 +280,7 @@ def _wastes_last_move(
 ) -> bool:
     """Return whether a task would have to stay with its taker, although a busy node would end it sooner."""
     has_result = times.finished.get(task.index) == taker.node
-    if task.retractions + 1 < RETRACTIONS_MAX or has_result or taker.node in times.job.home:
+    if task.retractions + 1 < RETRACTIONS_MAX or has_result or taker.node in times.job.client.home:
         return False
     size = times.units_of(task)
     others = [one for one in workers if one is not slow and width_on(task.spec.options, one, now)]
@@ -291,5 +291,5 @@ def _wastes_last_move(
 def _is_plain(job: Job, task: Task, now: float) -> bool:
     """Return whether a task is a step or a command that nothing depends on, and has had no trouble."""
     is_command = task.spec.kind == KIND_PROGRAM and not task.spec.options.pin
-    is_command = is_command and (job.has_steps or not task.dependents)
+    is_command = is_command and (job.meta.has_steps or not task.dependents)
     return is_command and can_be_planned(job, task, now, True)

@@ -82,7 +82,7 @@ class Nesting:
     def lender(self, job: Job, task: Task, workers: list[Worker]) -> Worker | None:
         """Return a node whose waiting tasks lend their memory to a task, None if it has to wait its turn."""
         options = task.spec.options
-        if job.caller is None or not options.memory_bytes:
+        if job.meta.caller is None or not options.memory_bytes:
             return None
         for worker in workers:
             if _held_bytes(worker) + options.memory_bytes <= worker.memory_bytes:
@@ -119,13 +119,18 @@ class Nesting:
         """Return how many running functions lie between a job and the program that started it all."""
         chain: list[Job] = []
         job = self._jobs.get(job_id)
-        while job is not None and job.caller is not None and not job.depth and len(chain) < len(self._jobs):
+        while (
+            job is not None
+            and job.meta.caller is not None
+            and not job.ancestry.depth
+            and len(chain) < len(self._jobs)
+        ):
             chain.append(job)
-            job = self._jobs.get(job.caller[0])
-        depth = 0 if job is None else job.depth
+            job = self._jobs.get(job.meta.caller[0])
+        depth = 0 if job is None else job.ancestry.depth
         for nested in reversed(chain):
             depth += 1
-            nested.depth = depth
+            nested.ancestry.depth = depth
         return depth
 
 

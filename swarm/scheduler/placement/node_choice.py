@@ -142,7 +142,7 @@ def _last_resorts(job: Job, task: Task, workers: list[Worker]) -> list[Worker]:
     failed_on = task.failed_on or {}
     left = [one for one in workers if one.node not in failed_on and one.could_run(task.spec.options)]
     most_bytes = max([one.memory_bytes for one in left], default=0)
-    home = [one for one in left if one.node in job.home]
+    home = [one for one in left if one.node in job.client.home]
     return home or [one for one in left if one.memory_bytes >= ALIKE * most_bytes]
 
 
@@ -216,7 +216,11 @@ def _least_loaded(job: Job, workers: list[Worker]) -> Worker | None:
     for worker in workers:
         speed = worker.speed / (1.0 + worker.reluctance)
         load = 1.0 + (worker.scripts + worker.process_cpus + min(worker.cpus, worker.slots)) / worker.cores
-        order = (load / (fastest if speed >= ALIKE * fastest else speed), worker.node not in job.home, -speed)
+        order = (
+            load / (fastest if speed >= ALIKE * fastest else speed),
+            worker.node not in job.client.home,
+            -speed,
+        )
         if best is None or order < best_order:
             best, best_order = worker, order
     return best
@@ -230,7 +234,7 @@ def without_avoided(task: Task, workers: list[Worker]) -> list[Worker]:
 
 def is_within_reach(job: Job, task: Task, worker: Worker, now: float) -> bool:
     """Return whether a node gets all inputs of a READY task, as far as is known."""
-    if job.has_brought and lacking_data(job, task) >= 0:
+    if job.inputs.has_brought and lacking_data(job, task) >= 0:
         return False
     return not out_of_reach(job, task, worker, now)
 
@@ -261,8 +265,8 @@ def _start_delay_s(worker: Worker, cpus: float) -> float:
 
 def lacking_data(job: Job, task: Task) -> int:
     """Return an input of a task that the client brought and no node has at present, -1 when there is none."""
-    is_flat_group = task.index in job.groups and task.index not in job.fan_outs.templates
-    for index in job.data_members[task.index] if is_flat_group else producers_of(task):
+    is_flat_group = task.index in job.groups.by_task and task.index not in job.fan_outs.templates
+    for index in job.groups.data_members[task.index] if is_flat_group else producers_of(task):
         if job.tasks.is_packed(index):  # so it is no group, and no data in a store
             continue
         source = job.tasks[index]
@@ -301,12 +305,14 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     best: Task | None = None
     for index in task.dependents:
         if job.tasks.state_of(index) == WAITING and (best is None or job.tasks.rank_of(index) > best.rank):
-            best = best if job.is_held_back(index) or index in job.groups else job.tasks[index]
+            best = best if job.is_held_back(index) or index in job.groups.by_task else job.tasks[index]
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
-    if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
+    if best is None or best.waiting_count > job.counters.running or worker.why_unfit(best.spec.options):
         return None
-    if len(best.spec.inputs) > job.slice_tasks or (job.groups and needs_slices(job, best, worker.node)):
+    if len(best.spec.inputs) > job.slice_tasks or (
+        job.groups.by_task and needs_slices(job, best, worker.node)
+    ):
         return None
     if best.spec.options.validation is not None or (best.avoided is not None and worker.node in best.avoided):
         return None

@@ -20,7 +20,7 @@ OPEN_MAX: Final = 512
 
 def is_open(job: Job, task: Task) -> bool:
     """Return whether a run of a task is held back."""
-    return job.review is not None and task.index in job.review.open
+    return job.quorums.review is not None and task.index in job.quorums.review.open
 
 
 def waiting_tasks(job: Job, review: Review) -> list[Task]:
@@ -47,10 +47,10 @@ def pause_nodes(job: Job, review: Review, workers: dict[NodeId, Worker], awaited
 
 def without_paused(job: Job, workers: list[Worker]) -> list[Worker]:
     """Return the nodes that may get a new task of a job."""
-    review = job.review
+    review = job.quorums.review
     return [one for one in workers if one.node not in review.paused] if review and review.paused else workers
 
 
 def new_task_count(job: Job) -> int:
     """Return how many READY tasks of a job are not open."""
-    return max(job.ready_count - (job.review.waiting_count if job.review else 0), 0)
+    return max(job.counters.ready - (job.quorums.review.waiting_count if job.quorums.review else 0), 0)

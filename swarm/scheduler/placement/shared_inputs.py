@@ -24,14 +24,18 @@ FIRST_COPY_S: Final = 30.0
 
 def without_waiting_for_copy(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
     """Return the nodes that may get a task now: not those that should wait for an input's first copy."""
-    for index, output in _inputs_of(task) if job.home else []:
+    for index, output in _inputs_of(task) if job.client.home else []:
         source = job.tasks[index]
         if (
             _is_shared(source)
             and not _remote_bytes(task, source, output)
-            and all([node in job.home for node in source.holders])
+            and all([node in job.client.home for node in source.holders])
         ):
-            began = {one.node: _fetches_since(job, index, one) for one in workers if one.node not in job.home}
+            began = {
+                one.node: _fetches_since(job, index, one)
+                for one in workers
+                if one.node not in job.client.home
+            }
             if 0 <= now - min(began.values(), default=math.inf) < FIRST_COPY_S:
                 workers = [one for one in workers if began.get(one.node, now) <= now]
     return workers
@@ -39,10 +43,10 @@ def without_waiting_for_copy(job: Job, task: Task, workers: list[Worker], now: f
 
 def prefer_peers(job: Job, task: Task, worker: Worker, order: Assignment) -> None:
     """Take the submitter's nodes out of the sources of shared inputs, unless a fetch may have failed."""
-    if worker.node in job.home or worker.cut_from or task.retractions:
+    if worker.node in job.client.home or worker.cut_from or task.retractions:
         return
     for ref in order.inputs:
-        peers = [node for node in ref.holders if node not in job.home]
+        peers = [node for node in ref.holders if node not in job.client.home]
         if peers and _is_shared(job.tasks[ref.task]):
             ref.holders[:] = peers
 

@@ -44,7 +44,7 @@ class Account:
     """A submitter that has tasks ready or running.
 
     Attributes:
-        name: see `Job.account`.
+        name: see `Ancestry.account`.
         held: cores that its jobs use.
         turn: when it last used one, or arrived; counts passes.
         waiting: heap of its jobs that may give out more in this pass, by `_job_order`, then by position.
@@ -120,8 +120,8 @@ class Shares:
             slots += worker.slots
         self.batching.begin(slots, len(self._active), now)
         for share in self._active:
-            if share.job.ready_count > SPARE_PER_SLOT:
-                share.job.slots = max(slots, 1.0)
+            if share.job.counters.ready > SPARE_PER_SLOT:
+                share.job.ready.slots = max(slots, 1.0)
         if len(self.shares) > 1 and self._active:
             self._sites = [self._survey(worker, now) for worker in listed]
             self._claim_slow_nodes()
@@ -142,7 +142,7 @@ class Shares:
         if best is None:
             return None
         self._position = heapq.heappop(best.account.waiting)[1]
-        self._cpus_before = best.job.cpus_running
+        self._cpus_before = best.job.counters.cpus_running
         self.most = 1 if self._free > 0 else TURN
         return best.job
 
@@ -150,7 +150,7 @@ class Shares:
         """Take how many tasks the job gave out; with fewer than `most` it has no further turn."""
         share = self._active[self._position]
         if placed:
-            cores = share.job.cpus_running - self._cpus_before
+            cores = share.job.counters.cpus_running - self._cpus_before
             self._hold(share, cores, self._free > 0)
             self._free -= cores
         if placed >= self.most:
@@ -191,16 +191,16 @@ class Shares:
         accounts: dict[str, Account] = {}
         self._active = []
         for job in jobs:
-            is_waiting = job.ready_count > 0 or len(job.wanted_runs) > 0
-            is_active = is_waiting and not (job.verdict or job.is_suspended)
-            if not is_active and not (job.running and job.cpus_running > 0):
+            is_waiting = job.counters.ready > 0 or len(job.quorums.wanted_runs) > 0
+            is_active = is_waiting and not (job.end.verdict or job.pause.is_suspended)
+            if not is_active and not (job.counters.running and job.counters.cpus_running > 0):
                 continue
-            name = job.account
+            name = job.ancestry.account
             account = accounts.get(name) or self._accounts.get(name) or Account(name, arrival)
             share = self.shares.get(job.job)
             if share is None or share.job is not job:
                 share = Share(job, account, arrival)
-            share.account, share.priority = account, job.priority + job.parent_priority
+            share.account, share.priority = account, job.meta.priority + job.ancestry.parent_priority
             share.held = account.held = 0.0
             shares[job.job], accounts[name] = share, account
             if is_active:
@@ -346,7 +346,11 @@ def _account_order(share: Share, less: float) -> tuple[int, int, float, int]:
 def _job_order(share: Share, less: float) -> tuple[int, float, int]:
     """Return what goes first; of what functions wait for the newest, so that few of them wait at once."""
     job = share.job
-    return (-share.priority, max(share.held - less, 0.0), share.turn if job.caller is None else -job.order)
+    return (
+        -share.priority,
+        max(share.held - less, 0.0),
+        share.turn if job.meta.caller is None else -job.order,
+    )
 
 
 def _is_due(share: Share, site: _Site) -> bool:
@@ -364,10 +368,14 @@ def _could_start(worker: Worker, options: TaskOptions) -> bool:
 
 def _ready_kinds(job: Job) -> list[TaskOptions]:
     """Return the options of a job's tasks that wait for cores."""
-    if not (job.ready_count or job.wanted_runs):
+    if not (job.counters.ready or job.quorums.wanted_runs):
         return []
     kinds = [
-        options for options, klass in job.classes.items() if job.ready[klass] or klass in job.planned_kinds
+        options
+        for options, klass in job.classes.by_options.items()
+        if job.ready.heaps[klass] or klass in job.ready.planned
     ]
-    kinds.extend([options for options, fits in job.wanted_runs.items() if fits and options not in kinds])
+    kinds.extend(
+        [options for options, fits in job.quorums.wanted_runs.items() if fits and options not in kinds]
+    )
     return [options for options in kinds if options.cpus and not options.is_process]

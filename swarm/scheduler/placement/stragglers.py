@@ -86,7 +86,11 @@ class Stragglers(Part):
             return
         jobs: dict[JobId, Job] = {}
         for share in self._dispatcher.shares.shares.values():
-            if share.job.has_speculative and share.job.running and not share.job.is_suspended:
+            if (
+                share.job.classes.has_speculative
+                and share.job.counters.running
+                and not share.job.pause.is_suspended
+            ):
                 jobs[share.job.job] = share.job
         if not jobs:
             return

@@ -200,7 +200,7 @@ def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher, is_doubted: bool, 
         job.layers.dropped.append((row.task, row.output, [row.node]))
     elif is_same and task.is_released and (row.node in task.holders or (is_doubted and _is_spare(job, task))):
         task.note_copy(row.node, row.output)
-        job.released.append(task.index)  # the next pass decides whether it stays
+        job.outbox.released.append(task.index)  # the next pass decides whether it stays
     elif outputs is None or task.is_released:
         # It was given up while that node was away.
         dispatcher.release(job, row.task, row.output + 1, [row.node])
@@ -214,7 +214,7 @@ def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher, is_doubted: bool, 
 
 def _is_spare(job: Job, task: Task) -> bool:
     """Return whether a copy of a released task's outputs could spare its next run."""
-    return job.keeps_spares() and not (task.has_data() or task.is_outdated or job.unsure)
+    return job.keeps_spares() and not (task.has_data() or task.is_outdated or job.counters.unsure)
 
 
 def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICTS, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE, VERDICTS
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.fact_table import PAGE_BITS
@@ -105,4 +106,4 @@ def is_coming_back(job: Job, records: JobRecords) -> bool:
     """
     record = records.record(job.job)
     is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
-    return is_done and not job.verdict and job.parts_total > 0 and not job.has_all_parts()
+    return is_done and not job.end.verdict and job.parts.total > 0 and not job.parts.has_all()

@@ -50,7 +50,7 @@ def record_pick_up(term: Term, offered: list[object], attempt: ScriptAttempt | N
     It is a fact of the graph's first task, in the form of a start without a node.
     """
     jobs = [row["job"] for row in offered if isinstance(row, dict) and row["digests"]]
-    if jobs and attempt is not None and 0 < attempt[0] < START_BASE and not term.jobs[jobs[0]].verdict:
+    if jobs and attempt is not None and 0 < attempt[0] < START_BASE and not term.jobs[jobs[0]].end.verdict:
         note = Failure(ERROR_NODE, "", "")
         fact = Completion(0, START_BASE + attempt[0], CHOOSER, b"", 0.0, None, note)
         term.records.add_completion(jobs[0], fact)

@@ -71,7 +71,6 @@ from swarm.scheduler.term import (
 from swarm.wire.codec import Body, body_of
 from swarm.wire.facts import Completion
 from swarm.wire.messages import JOB_FORGET, REPORT_WANTED
-from swarm.wire.processes import META_KEY
 
 LOSSES_MAX: Final = 10_000
 """The number of messages about lost objects that are kept until their jobs are loaded."""
@@ -128,7 +127,7 @@ class Takeover:
         request = self._leader.next_report_id()
         again_at = self._dispatcher.workers[node].ask(request, now)
         self._leader.on_report_requested(node, now)
-        unended = [job.job for job in self._jobs.values() if not job.verdict]
+        unended = [job.job for job in self._jobs.values() if not job.end.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
         wanted: list[object] = [request, [], True]
         self._effects.append(Message(node, REPORT_WANTED, wanted))
@@ -160,7 +159,11 @@ class Takeover:
             self._dispatcher.raise_level(worker, body.take_int())
         worker.has_reported = True
         self._term.touch(
-            [job.job for job in self._jobs.values() if job.scope is not None or META_KEY in job.meta]
+            [
+                job.job
+                for job in self._jobs.values()
+                if job.checkpoints.scope is not None or job.meta.is_process
+            ]
         )
         self._leader.on_reported(sender, now)
         self._timers.cancel(TIMER_REPORT, sender)
@@ -198,8 +201,7 @@ class Takeover:
 
     def begin_load(self, job: Job, record: JobRecord, now: float) -> None:
         """Start reading the record of a job in the background."""
-        job.is_loading = True
-        job.stall = READING
+        job.pause.begin_load(READING)
         self.loads[job.job] = Load()
         self._background.add(job.job, self._load(job, record, self.loads[job.job]), now)
 
@@ -218,10 +220,10 @@ class Takeover:
     def on_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
         """Apply a completion that has entered a record, unless it must wait for its job to load."""
         job = self._jobs.get(job_id)
-        if job is None or not job.parts_added:
+        if job is None or not job.parts.added:
             if not self._pending.has(job_id):  # one is enough to ask about it: the record is read later
                 self._pending.hold(job_id, completion)
-        elif not job.is_loading:
+        elif not job.pause.is_loading:
             self._leader.apply(job, completion, is_live, now)
         elif not self.loads[job_id].will_read(completion):
             self._pending.hold(job_id, completion)
@@ -230,7 +232,7 @@ class Takeover:
         """Read the record of a job. An ended one comes last, and if it is large, only on request."""
         background = self._background
         while True:
-            if record.ended and not job.meta:
+            if record.ended and not job.meta.is_known:
                 read_meta(job, record)
                 yield len(record.parts.get(0, b"")) // 256
             if record.ended and not load.is_asked and not self._leader.is_watched(job):
@@ -246,7 +248,7 @@ class Takeover:
         yield from self._leader.read_parts(job, record)
         self._pending.take_held(job.job)
         load.has_parts = True
-        pages = record.facts.pages() if job.parts_added else []
+        pages = record.facts.pages() if job.parts.added else []
         load.unread = dict.fromkeys(sorted(pages, reverse=True), True)
         while load.unread:
             yield self._load_page(job, record.facts.read(load.unread.popitem()[0]), background.now)
@@ -272,14 +274,14 @@ class Takeover:
                 self._leader.apply(job, completion, False, now)
             for completion in waiting:
                 self._pending.hold(job.job, completion)
-        job.updates = []  # watchers are told the whole state at the end
+        job.outbox.drop_updates()  # watchers are told the whole state at the end
         self._dispatcher.release_idle(job)
         return COMPLETION_COST * len(completions)
 
     def _end_load(self, job: Job, now: float) -> None:
         del self.loads[job.job]
-        job.is_loading = False
-        job.stall = ""
+        job.pause.end_load()
+        job.pause.explain("")
         self._deaths.note_inherited(job)
         self._touched[job.job] = True
         self._leader.on_loaded(job, now)
@@ -307,17 +309,17 @@ class Takeover:
                 last.append(completion)
             else:
                 rest.append(completion)
-        if job.has_validation:
+        if job.classes.has_validation:
             yield from self._judge_votes(job)
         for completion in sorted(rest, key=failure_order):
             self._leader.apply(job, completion, False, self._dispatcher.now)
             yield COMPLETION_COST
-        is_sliced = job.is_loading and job.task_count > 0
+        is_sliced = job.pause.is_loading and job.counters.tasks > 0
         bounds = self._pending.slice_copies(job.job, job.slice_tasks) if is_sliced else []
         for at in range(1, len(bounds)):  # the last slice is adopted with the attempts
             self._adopt_rows(job, self._pending.take_copies(job.job, bounds[at - 1], bounds[at]))
             yield job.slice_tasks
-        job.is_loading = False
+        job.pause.end_load()
         self._adopt(job.job)
         for completion in last:
             self._leader.apply(job, completion, False, self._dispatcher.now)
@@ -325,7 +327,9 @@ class Takeover:
     def _held_in_order(self, job: Job, has_ended: bool) -> Iterator[Completion | None]:
         """Yield the completions that wait, and None after each slice of the items that they let exist."""
         is_first = True
-        while is_first or (job.is_loading and job.fan_outs.templates and (job.backlog or may_expand(job))):
+        while is_first or (
+            job.pause.is_loading and job.fan_outs.templates and (job.backlog or may_expand(job))
+        ):
             for _ in [] if is_first else self._work_off(job):
                 yield None
             is_first = False
@@ -335,7 +339,7 @@ class Takeover:
     def _judge_votes(self, job: Job) -> Iterator[int]:
         """Accept the results that have their quorums; those behind a wide fan-out need another round."""
         self._leader.judge(job, self._dispatcher.now)
-        while job.is_loading and job.backlog:
+        while job.pause.is_loading and job.backlog:
             job.work_off()
             yield job.slice_tasks
             if not job.backlog:
@@ -370,7 +374,7 @@ class Takeover:
 
     def _adopt(self, job_id: JobId) -> None:
         job = self._jobs.get(job_id)
-        if job is not None and not job.is_loading and job.task_count:
+        if job is not None and not job.pause.is_loading and job.counters.tasks:
             self._adopt_rows(job, self._pending.take_found(job_id))
 
     def _adopt_rows(self, job: Job, found: list[Found]) -> None:
@@ -409,7 +413,7 @@ class Takeover:
 
     def may_recompute(self, job: Job) -> bool:
         """Return whether a job may have to recompute results; a session does so only for its client."""
-        return job.job in self._unlocated and (not job.is_session or self._leader.is_watched(job))
+        return job.job in self._unlocated and (not job.meta.is_session or self._leader.is_watched(job))
 
     def recompute_unlocated(self, now: float) -> None:
         """Run the tasks again whose outputs no node has reported.
@@ -432,7 +436,7 @@ class Takeover:
     def _is_too_early(self, job: Job) -> bool:
         """Return whether it is still unknown which of a job's missing results are needed."""
         # The client of a session will say which ones it wants.
-        is_unwatched = job.is_session and not self._leader.is_watched(job)
+        is_unwatched = job.meta.is_session and not self._leader.is_watched(job)
         # The reused successes of a graph's later parts may make a missing result unnecessary.
-        is_arriving = len(job.keys) > 0 and not job.is_session and not job.has_all_parts()
-        return is_unwatched or is_arriving or job.is_loading or is_coming_back(job, self._records)
+        is_arriving = len(job.keys.data) > 0 and not job.meta.is_session and not job.parts.has_all()
+        return is_unwatched or is_arriving or job.pause.is_loading or is_coming_back(job, self._records)

@@ -8,7 +8,7 @@ from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.records.job_facts import Holding
 from swarm.scheduler.replication.result_durability import is_needed_loan
 from swarm.scheduler.workers import Worker
-from swarm.wire.messages import AUXILIARY, KIND_DATA
+from swarm.wire.messages import KIND_DATA
 
 
 def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worker]) -> dict[str, object]:
@@ -27,11 +27,13 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
     others = {one: True for one in workers if one != node and not workers[one].is_draining}
     results, size, records = 0, 0, 0
     for job in jobs.values():
-        own = job.records.get(node)
-        if own is not None and not any([_has_as_much(job.records.get(other), own) for other in others]):
+        own = job.replicas.holdings.get(node)
+        if own is not None and not any(
+            [_has_as_much(job.replicas.holdings.get(other), own) for other in others]
+        ):
             records += 1
-        has_results = (job.verdict != "" or job.is_safekeeping) and not job.is_session
-        if not (has_results or job.lent):
+        has_results = (job.end.verdict != "" or job.end.is_safekeeping) and not job.meta.is_session
+        if not (has_results or job.inputs.lent):
             continue
         for task in job.tasks.unpacked():
             is_result = task.state == DONE and task.is_kept and task.spec.kind != KIND_DATA
@@ -57,10 +59,10 @@ def movable_scripts(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeI
         return 0
     waiting: dict[str, bool] = {}
     for job in jobs.values():
-        if job.life[0] and not (job.verdict or job.is_abandoned or job.meta.get(AUXILIARY)):
+        if job.meta.life[0] and not (job.end.verdict or job.client.is_abandoned or job.meta.is_auxiliary):
             total, done, failed, _ = job.counts()
             if done + failed < total:
-                waiting[job.life[0]] = True
+                waiting[job.meta.life[0]] = True
     others = [other for other in workers.values() if other is not worker]
     count = 0
     for (job_id, _, _), given in worker.given.items():

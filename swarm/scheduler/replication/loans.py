@@ -57,13 +57,13 @@ class Loans(Part):
 
     def renew(self, job: Job, now: float) -> None:
         """Take a sign of a job's lender. A new leader takes the job's parts for one."""
-        if not job.lent:
+        if not job.inputs.lent:
             return
         if not self._timers.is_set(_TIMER_LOOK, job.job):
-            self._seen[job.job] = job.task_count
+            self._seen[job.job] = job.counters.tasks
             self._look_later(job, now)
-        if not job.is_session:
-            job.has_lender = True
+        if not job.meta.is_session:
+            job.inputs.has_lender = True
             self._timers.set(_TIMER_LEASE, job.job, now + LEASE_S)
 
     def note_unwatched(self, job: JobId, now: float) -> None:
@@ -76,14 +76,18 @@ class Loans(Part):
         found: list[int] = []
         for task in _lent_tasks(job):
             if not task.holders and len(found) < LACKING_MAX:
-                if task.consumers_left or task.is_kept or (not job.is_session and is_needed_loan(job, task)):
+                if (
+                    task.consumers_left
+                    or task.is_kept
+                    or (not job.meta.is_session and is_needed_loan(job, task))
+                ):
                     found.append(task.index)
         room = CALL_BYTES_MAX
-        for index, size in () if job.verdict else job.calls.sizes.items():
+        for index, size in () if job.end.verdict else job.inputs.calls.sizes.items():
             if (
                 room > 0
-                and job.calls.lacks(index)
-                and index < job.task_count
+                and job.inputs.calls.lacks(index)
+                and index < job.counters.tasks
                 and not job.is_final_task(index)
             ):
                 found.append(index)
@@ -105,9 +109,9 @@ class Loans(Part):
         while (due := self._timers.pop_due(now)) is not None:
             job = self.term.jobs[due[1]]
             if due[0] == _TIMER_LEASE:
-                job.has_lender = False
+                job.inputs.has_lender = False
                 self._results.note_job(job, now)
-            elif job.lent and not job.verdict:
+            elif job.inputs.lent and not job.end.verdict:
                 self._look(job, now)
                 self._look_later(job, now)
 
@@ -116,24 +120,30 @@ class Loans(Part):
 
     def _look(self, job: Job, now: float) -> None:
         draining = [one.node for one in self.term.workers.values() if one.is_draining]
-        waited = 0 if job.is_session else self._seen[job.job]
-        self._seen[job.job] = job.task_count
-        tasks = _lent_tasks(job) if not job.is_loading else []
+        waited = 0 if job.meta.is_session else self._seen[job.job]
+        self._seen[job.job] = job.counters.tasks
+        tasks = _lent_tasks(job) if not job.pause.is_loading else []
         ends_soon = _may_defer(job, now) and _ends_before_copies(job, tasks, now)
-        for task in tasks[::-1] if job.home else tasks:
+        for task in tasks[::-1] if job.client.home else tasks:
             is_at_home = (
-                not job.is_session and bool(job.home) and not job.home.keys().isdisjoint(task.holders)
+                not job.meta.is_session
+                and bool(job.client.home)
+                and not job.client.home.keys().isdisjoint(task.holders)
             )
             is_due = not ends_soon if is_at_home else task.index < waited
             is_due = is_due or any([node in task.holders for node in draining])
             is_due = is_due and is_needed_loan(job, task)
-            if is_due != job.lent[task.index]:
-                job.lent[task.index] = is_due
+            if is_due != job.inputs.lent[task.index]:
+                job.inputs.lent[task.index] = is_due
                 self._results.note_task(job, task, now)
 
 
 def _may_defer(job: Job, now: float) -> bool:
-    return bool(job.home) and not job.is_session and 0 <= job.started_at <= now < job.started_at + DEFERRED_S
+    return (
+        bool(job.client.home)
+        and not job.meta.is_session
+        and 0 <= job.started_at <= now < job.started_at + DEFERRED_S
+    )
 
 
 def _ends_before_copies(job: Job, inputs: list[Task], now: float) -> bool:
@@ -154,11 +164,11 @@ def failures_for(job: Job, lost: list[tuple[int, str]]) -> list[Completion]:
     found: dict[int, Completion] = {}
     for index, why in lost:
         failure = Failure(ERROR_DEPENDENCY, "", why)
-        source = job.tasks.get(index) if index in job.lent else None
+        source = job.tasks.get(index) if index in job.inputs.lent else None
         waiting = [] if source is None or source.holders else list(source.dependents)
         while waiting:
             task = job.tasks[waiting.pop()]
-            if task.index in job.groups:
+            if task.index in job.groups.by_task:
                 waiting.extend(task.dependents)
             elif not task.is_final():
                 attempt, nobody = max(task.attempts, 1), bytes(NODE_ID_SIZE)
@@ -168,10 +178,10 @@ def failures_for(job: Job, lost: list[tuple[int, str]]) -> list[Completion]:
 
 def _lent_tasks(job: Job) -> list[Task]:
     found: list[Task] = []
-    for index in [index for index in job.lent if index < job.task_count]:
+    for index in [index for index in job.inputs.lent if index < job.counters.tasks]:
         task = job.tasks.get(index)
         if task is None:  # a checkpoint has forgotten it
-            del job.lent[index]
+            del job.inputs.lent[index]
         else:
             found.append(task)
     return found

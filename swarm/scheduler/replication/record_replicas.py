@@ -91,24 +91,24 @@ class Custody(Part):
 
     def take_holder(self, job: Job, node: NodeId, holding: Holding | None, now: float) -> None:
         """Take what a node says it keeps of a job, None for nothing."""
-        job.offered[node] = True
+        job.replicas.offered[node] = True
         self._laggards.pop(node, None)
         if holding is None:
             self._told.get(job.job, {}).pop(node, None)
-            if job.records.pop(node, None) is not None:
+            if job.replicas.holdings.pop(node, None) is not None:
                 # A copy fewer than thought; what was on its way to this one builds on what it had.
                 self._copyings.pop((job.job, node), None)
                 self.note_job(job.job, now)
             return
         copying = self._copyings.get((job.job, node))
-        if node not in job.records and copying is not None and copying.has_parts():
+        if node not in job.replicas.holdings and copying is not None and copying.has_parts():
             # The completions went before the parts, on the same stream; yet it may have forgotten them.
             if holding.fact_count >= copying.fact_count:
                 self._told.setdefault(job.job, {})[node] = True
-        before = job.records.get(node)
+        before = job.replicas.holdings.get(node)
         if before is not None and _newest(holding) > _newest(before):
             self.note_receiving(job.job, [node])
-        job.records[node] = holding
+        job.replicas.holdings[node] = holding
         if _NOBODY in self._withheld.get(job.job, {}):
             if node != self._me:
                 self._withheld[job.job][node] = len(self._records.facts_of(job.job))
@@ -192,8 +192,8 @@ class Custody(Part):
     def lose_node(self, node: NodeId, now: float) -> None:
         """Take that a member is gone, and with it its copies."""
         for job in self.term.jobs.values():
-            job.offered.pop(node, None)
-            if job.records.pop(node, None) is not None:
+            job.replicas.offered.pop(node, None)
+            if job.replicas.holdings.pop(node, None) is not None:
                 self._dirty[job.job] = True
             self._stop_waiting(job.job, node)
 
@@ -219,14 +219,14 @@ class Custody(Part):
         Tasks of a millisecond can be faster than what the keepers say of the job's parts.
         """
         fact_count = len(self._records.facts_of(job.job))
-        waiting: dict[NodeId, int] = {} if job.records else {_NOBODY: fact_count}
-        has_prompt = any([node not in self._laggards for node in job.records])
-        for node, holding in job.records.items():
+        waiting: dict[NodeId, int] = {} if job.replicas.holdings else {_NOBODY: fact_count}
+        has_prompt = any([node not in self._laggards for node in job.replicas.holdings])
+        for node, holding in job.replicas.holdings.items():
             has_end = holding.ended != 0 and holding.fact_count >= fact_count
             if node != self._me and not (has_prompt and node in self._laggards) and not has_end:
                 waiting[node] = fact_count
         if waiting:
-            job.is_withheld = True
+            job.end.is_withheld = True
             self._withheld[job.job] = waiting
             self._timers.set(_TIMER_END, job.job, now + self._config.end_confirm_s)
 
@@ -250,7 +250,9 @@ class Custody(Part):
     def _stop_withholding(self, job: JobId) -> None:
         del self._withheld[job]
         self._timers.cancel(_TIMER_END, job)
-        self.term.jobs[job].is_withheld, self.term.jobs[job].changed = False, True
+        ended = self.term.jobs[job]
+        ended.end.is_withheld = False
+        ended.outbox.note_change()
 
     # Completions
 
@@ -273,12 +275,12 @@ class Custody(Part):
         room, named = self._config.slice_jobs, self._records.history.named
         for job in self.term.jobs.values():
             told = self._told.setdefault(job.job, {})
-            if len(told) >= len(job.records):
+            if len(told) >= len(job.replicas.holdings):
                 continue
             if room <= 0 and job.job in named:
                 self.want_spread(now)
                 continue
-            for node in job.records:
+            for node in job.replicas.holdings:
                 worker = self.term.workers.get(node)
                 if node in told or (job.job, node) in self._copyings:
                     continue
@@ -292,7 +294,7 @@ class Custody(Part):
         workers, told = self.term.workers, self._told.get(job, {})
         able = [node for node in nodes if node in workers]
         keepers = [node for node in able if node in told and node != self._me]
-        calls = self.term.jobs[job].calls
+        calls = self.term.jobs[job].inputs.calls
         if calls.sizes:  # the others have stubs
             keepers = [node for node in keepers if node == calls.entry]
         if keepers:
@@ -308,7 +310,7 @@ class Custody(Part):
         """Send a keeper what it has not told that it has."""
         record = self._records.record(job.job)
         if node != self._me and record is not None:
-            pages = self._records.pulls.take_lacking(node, job.job, job.records[node].fact_count)
+            pages = self._records.pulls.take_lacking(node, job.job, job.replicas.holdings[node].fact_count)
             if pages or record.has_intents():
                 self._begin(Copying(job.job, node, pages, [], []), now)
 
@@ -323,10 +325,10 @@ class Custody(Part):
         uncompared, self._uncompared = self._uncompared, {}
         kept: dict[NodeId, list[JobId]] = {}
         for job in [self.term.jobs[one] for one in uncompared if self._records.record(one) is not None]:
-            if len(self._told.get(job.job, {})) < len(job.records) or self.new_keepers(job.job):
+            if len(self._told.get(job.job, {})) < len(job.replicas.holdings) or self.new_keepers(job.job):
                 self.want_comparison(job.job, now)  # they are known to lack something yet
                 continue
-            for node in [node for node in job.records if node != self._me]:
+            for node in [node for node in job.replicas.holdings if node != self._me]:
                 kept.setdefault(node, []).append(job.job)
         for node, jobs in kept.items():
             self._records.compare(node, jobs)
@@ -365,7 +367,7 @@ class Custody(Part):
         without: list[NodeId] = []
         growing, is_arriving = self._growing.pop(job.job, {}), False
         for keeper in live:
-            holding = job.records.get(keeper.node)
+            holding = job.replicas.holdings.get(keeper.node)
             copying = self._copyings.get((job.job, keeper.node))
             if (copying is not None and copying.has_parts()) or _has_all(holding, record.parts):
                 whole.append(keeper.node)
@@ -385,10 +387,13 @@ class Custody(Part):
             chosen = partial[: copies - len(whole)]
         chosen.extend(choose_copies(job.job, live, copies, without, whole + chosen))
         for node in chosen:
-            held = job.records.get(node)
+            held = job.replicas.holdings.get(node)
             parts = [number for number in sorted(record.parts) if held is None or number not in held.parts]
-            if job.checkpoint_part in parts:  # first: it says which objects of the others are gone
-                parts = [job.checkpoint_part, *[number for number in parts if number != job.checkpoint_part]]
+            if job.checkpoints.part in parts:  # first: it says which objects of the others are gone
+                parts = [
+                    job.checkpoints.part,
+                    *[number for number in parts if number != job.checkpoints.part],
+                ]
             sources = [source for source in _sources(job) if source != node]
             under_way = self._copyings.get((job.job, node))
             unsent = [] if under_way is None else under_way.pages
@@ -510,7 +515,7 @@ def _has_all(holding: Holding | None, parts: dict[int, bytes]) -> bool:
 
 def _sources(job: Job) -> list[NodeId]:
     """Return who may have what parts refer to: the keepers, then other holders of what the client brought."""
-    nodes = dict.fromkeys(job.records)
+    nodes = dict.fromkeys(job.replicas.holdings)
     for task in _brought(job):
         nodes.update(dict.fromkeys(task.holders))
     return list(nodes)[:SOURCES_MAX]
@@ -518,4 +523,8 @@ def _sources(job: Job) -> list[NodeId]:
 
 def _brought(job: Job) -> list[Task]:
     """Return the data of a job, if some of it is in stores."""
-    return [task for task in job.tasks.unpacked() if task.spec.kind == KIND_DATA] if job.has_brought else []
+    return (
+        [task for task in job.tasks.unpacked() if task.spec.kind == KIND_DATA]
+        if job.inputs.has_brought
+        else []
+    )

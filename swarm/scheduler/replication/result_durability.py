@@ -116,7 +116,7 @@ class Results(Owner):
 
     def note_task(self, job: Job, task: Task, now: float) -> None:
         """Handle new outputs of a task, or a change of their holders."""
-        is_due = not job.is_session and job.lent.get(task.index, False)
+        is_due = not job.meta.is_session and job.inputs.lent.get(task.index, False)
         is_tracked = is_due or self.replicator.find((job.job, task.index, ALL_OUTPUTS)) is not None
         self._experience.losses.update_rates(self.term.workers, now)
         is_at_risk = self._copy_delay_s(job, task) <= COPY_DELAY_MAX_S
@@ -134,7 +134,7 @@ class Results(Owner):
 
     def _review(self, now: float) -> None:
         if not self._unreviewed:
-            running = [job for job in self.term.jobs.values() if not job.verdict]
+            running = [job for job in self.term.jobs.values() if not job.end.verdict]
             self._unreviewed = [
                 (job, task) for job in running for task in job.tasks.unpacked() if _is_stored(task)
             ]
@@ -164,13 +164,13 @@ class Results(Owner):
                 is_steadier = row.node in steadiest and next(iter(task.holders)) not in steadiest
                 if entry is not None and (entry.takers or is_steadier):
                     task.holders = {row.node: True, **task.holders}
-                    for index in [index for index in task.dependents if index in job.groups]:
+                    for index in [index for index in task.dependents if index in job.groups.by_task]:
                         job.tasks[index].copies = {}  # their descriptions name the holders
                 self.note_task(job, task, now)
 
     def note_released(self, job: Job) -> None:
         """Forget the outputs that a job is about to release."""
-        for index in job.released:
+        for index in job.outbox.released:
             entry = self.replicator.find((job.job, index, ALL_OUTPUTS))
             if entry is not None and job.tasks[index].is_released:
                 self.replicator.drop(entry)
@@ -191,17 +191,19 @@ class Results(Owner):
         entry.wanted = self._wanted(job, task)
         # Any later step may open a layer that its node was given before.
         entry.most = 0 if job.has_layers and job.has_unfinished() else self._most(task)
-        entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
-        entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
+        entry.must_sync = (job.end.is_safekeeping or task.index in job.inputs.lent) and entry.wanted > 0
+        entry.uses = -1 if task.consumers_left or job.end.is_safekeeping else len(task.dependents)
         copy_at = math.inf if entry.wanted else entry.tracked_at + self._copy_delay_s(job, task)
         entry.is_optional, entry.preferred = copy_at <= now, self._experience.losses.steadiest
-        if job.is_attached and task.is_kept and job.home.keys().isdisjoint(task.holders):
-            entry.preferred = list(job.home)  # the client fetches it anyway, and through that node
+        if job.client.is_attached and task.is_kept and job.client.home.keys().isdisjoint(task.holders):
+            entry.preferred = list(job.client.home)  # the client fetches it anyway, and through that node
         if entry.is_optional:
             entry.wanted = 2
         else:
             self.replicator.look(entry, copy_at)
-        is_paced = entry.is_optional or (job.is_attached and job.has_lender and not job.is_safekeeping)
+        is_paced = entry.is_optional or (
+            job.client.is_attached and job.inputs.has_lender and not job.end.is_safekeeping
+        )
         entry.weight = min(1 + entry.size() // PACED_BYTES, TRANSFERS_MAX // 2) if is_paced else 1
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
@@ -215,9 +217,9 @@ class Results(Owner):
         replicas = task.spec.options.replicas
         if task.spec.kind == KIND_DATA:
             return self._wanted_of_loan(job, task) if is_needed_loan(job, task) else 0
-        if not (job.verdict or job.is_safekeeping or _is_copied_at_once(job, task)):
+        if not (job.end.verdict or job.end.is_safekeeping or _is_copied_at_once(job, task)):
             return replicas if replicas > 1 else 0
-        if job.is_session or not task.is_kept:
+        if job.meta.is_session or not task.is_kept:
             return 0
         return max(replicas, self._config.result_copies)
 
@@ -235,10 +237,14 @@ class Results(Owner):
 
     def _wanted_of_loan(self, job: Job, task: Task) -> int:
         """Return how many nodes are to have a lent input; see `swarm.scheduler.replication.loans`."""
-        replicas, is_due = self._config.replicas, job.lent[task.index]
-        if job.is_session:
+        replicas, is_due = self._config.replicas, job.inputs.lent[task.index]
+        if job.meta.is_session:
             return 1 if is_due else 0
-        if job.verdict or not job.has_lender or (job.is_safekeeping and _is_for_retry(job, task)):
+        if (
+            job.end.verdict
+            or not job.inputs.has_lender
+            or (job.end.is_safekeeping and _is_for_retry(job, task))
+        ):
             return replicas
         holders = [self.term.workers[node] for node in task.holders if node in self.term.workers]
         if _is_superseded(job, task) and not any([holder.is_draining for holder in holders]):
@@ -340,19 +346,19 @@ class Results(Owner):
         The results of a session were for its client alone; those of a job that was cancelled or has failed as
         a whole are not made again. The job may have something to make again afterwards.
         """
-        if job.is_session or job.is_cancelled or (job.fails_whole and job.failed > 0):
+        if job.meta.is_session or job.is_cancelled or (job.fails_whole and job.counters.failed > 0):
             return True
         barrier = self._barriers.get(job.job)
         if barrier is None:
             tasks = [one for one in job.tasks.unpacked() if one.is_kept and one.spec.kind != KIND_DATA]
-            tasks += [one for one in job.tasks.unpacked() if job.failed and _is_for_retry(job, one)]
-            job.is_safekeeping = any([_is_stored(task) for task in tasks])
+            tasks += [one for one in job.tasks.unpacked() if job.counters.failed and _is_for_retry(job, one)]
+            job.end.is_safekeeping = any([_is_stored(task) for task in tasks])
             entries = [entry for entry in [self.track(job, task, now) for task in tasks] if entry is not None]
             if not entries:
                 return True
             barrier = self._barriers[job.job] = _Barrier(entries, now + self._config.result_wait_s, now)
-            for entry in entries if job.is_attached else ():
-                if not job.home.keys().isdisjoint(entry.replicas):
+            for entry in entries if job.client.is_attached else ():
+                if not job.client.home.keys().isdisjoint(entry.replicas):
                     entry.not_before = now + min(HEAD_START_S, self._config.result_wait_s / 2)
             self.replicator.handle_deadline(now)
         if now < barrier.looks_from:
@@ -401,7 +407,7 @@ class Results(Owner):
         """Wait no more for a job: it has ended, or has something to make again."""
         if self._barriers.pop(job.job, None) is not None:
             self._timers.cancel(_TIMER_LOOK, job.job)
-            job.is_safekeeping = False
+            job.end.is_safekeeping = False
 
     def next_deadline(self) -> float:
         """Return when :meth:`handle_deadline` is wanted next."""
@@ -418,22 +424,24 @@ class Results(Owner):
 
 def is_needed_loan(job: Job, task: Task) -> bool:
     """Return whether a task is lent data that a task may still need, or `swarm retry`."""
-    if task.index not in job.lent or (job.is_session and job.verdict):
+    if task.index not in job.inputs.lent or (job.meta.is_session and job.end.verdict):
         return False
     if task.consumers_left or task.is_kept or _is_for_retry(job, task):
         return True
     # A task runs again if a stored result is lost before the end: its own, or one that was made of it.
     for index in task.dependents:
         if not job.tasks.is_kept(index) or (not job.tasks.is_packed(index) and _is_stored(job.tasks[index])):
-            return not job.verdict
+            return not job.end.verdict
     return False
 
 
 def _is_copied_at_once(job: Job, task: Task) -> bool:
     """Return whether a task's results get their copies before the end: of a step, or in place of inputs."""
-    if job.is_session or not task.is_kept:
+    if job.meta.is_session or not task.is_kept:
         return False
-    return (job.has_steps and job.is_attached) or any([job.lent.get(one) for one in task.spec.inputs[::2]])
+    return (job.meta.has_steps and job.client.is_attached) or any(
+        [job.inputs.lent.get(one) for one in task.spec.inputs[::2]]
+    )
 
 
 def _is_superseded(job: Job, source: Task) -> bool:
@@ -447,7 +455,7 @@ def _is_superseded(job: Job, source: Task) -> bool:
 
 def _is_for_retry(job: Job, task: Task) -> bool:
     """Return whether a task is lent data of a task that has not succeeded."""
-    if task.index not in job.lent or job.is_session:
+    if task.index not in job.inputs.lent or job.meta.is_session:
         return False
     return any([job.tasks.state_of(index) != DONE for index in task.dependents])
 
@@ -459,7 +467,7 @@ def _is_stored(task: Task) -> bool:
 
 def _is_remade(job: Job, task: Task) -> bool:
     """Return whether a task would run again if its outputs were lost."""
-    return not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
+    return not job.end.verdict and not job.end.is_safekeeping and task.spec.kind != KIND_DATA
 
 
 def _has_refs(task: Task, refs: list[InputRef]) -> bool:

@@ -21,7 +21,8 @@ from typing import Final, final
 from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName, ids_beginning, short
-from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import verdict_of
@@ -30,7 +31,7 @@ from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output
-from swarm.wire.messages import AUXILIARY, ENCODING_RAW, ENCODING_SNAPSHOT, TASK_CHECKPOINT
+from swarm.wire.messages import ENCODING_RAW, ENCODING_SNAPSHOT, TASK_CHECKPOINT
 from swarm.wire.orders import InputRef
 from swarm.wire.snapshots import Head, is_segment
 from swarm.wire.task_checkpoints import SNAPSHOT_MARK, TaskCheckpoint
@@ -157,16 +158,16 @@ class Snapshots(Owner):
             return
         folder = self._folders.setdefault(job.job, _Folder())
         _follow_attempt(folder, task)
-        if not job.verdict:
+        if not job.end.verdict:
             self._commit(job, task, folder, now)
             self._pass_on(job, task, folder)
         self._check_result(job, task, folder, now)
         self._track(job, task, folder, now)
         self._restore(job, task, folder, now)
-        is_known = folder.done_at < math.inf or (job.verdict != VERDICT_DONE and task.state != DONE)
-        if job.verdict and is_known and folder.lost_at == math.inf:
+        is_known = folder.done_at < math.inf or (job.end.verdict != VERDICT_DONE and task.state != DONE)
+        if job.end.verdict and is_known and folder.lost_at == math.inf:
             self._drop_unknown(job, folder, now)
-        if folder.is_restoring or (folder.candidate is not None and not job.verdict):
+        if folder.is_restoring or (folder.candidate is not None and not job.end.verdict):
             self._look_again(job, now)
 
     def _saved(self, job: Job, task: Task) -> TaskCheckpoint | None:
@@ -201,7 +202,9 @@ class Snapshots(Owner):
         """Send the checkpoint to the record's holders: after a power cut, any may start the task alone."""
         saved = self._saved(job, task)
         for node in [
-            one.node for one in self.term.workers.values() if one.has_reported and one.node in job.records
+            one.node
+            for one in self.term.workers.values()
+            if one.has_reported and one.node in job.replicas.holdings
         ]:
             if saved is not None and node != self.term.me and folder.sent.get(node) != saved.serial:
                 folder.sent[node] = saved.serial
@@ -228,7 +231,7 @@ class Snapshots(Owner):
         if now >= folder.lost_at + LOST_S and not self._has_ended(job):
             folder.done_at = math.inf
             folder.lost_at = math.inf
-            job.is_safekeeping = False
+            job.end.is_safekeeping = False
             job.revive(task)
 
     def _track(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
@@ -244,8 +247,10 @@ class Snapshots(Owner):
         heads += [(head.data, is_copied) for head, is_copied in kept if head is not None]
         if heads == folder.heads:
             return
-        owned = [one for one in self.term.jobs.values() if one.owner == job.job and not one.is_session]
-        folder.keepers = [node for one in owned if AUXILIARY in one.meta for node in one.records]
+        owned = [
+            one for one in self.term.jobs.values() if one.meta.owner == job.job and not one.meta.is_session
+        ]
+        folder.keepers = [node for one in owned if one.meta.is_auxiliary for node in one.replicas.holdings]
         before, folder.live, folder.heads = folder.live, {}, heads
         for data, is_copied in sorted(dict.fromkeys(heads), key=lambda pair: not pair[1]):
             head = _read(data)
@@ -292,11 +297,11 @@ class Snapshots(Owner):
         if folder is None or head is None or self._has_ended(job):
             return True
         copies = 1 if is_watched and now >= folder.done_at + config.result_wait_s else config.result_copies
-        job.is_safekeeping = not (self._is_whole(job, head) and self._is_safe(job, head, copies, now))
-        return not job.is_safekeeping
+        job.end.is_safekeeping = not (self._is_whole(job, head) and self._is_safe(job, head, copies, now))
+        return not job.end.is_safekeeping
 
     def _has_ended(self, job: Job) -> bool:
-        return bool(job.verdict or job.is_cancelled or verdict_of(self.term.records.record(job.job)))
+        return bool(job.end.verdict or job.is_cancelled or verdict_of(self.term.records.record(job.job)))
 
     def _entries(self, job: Job, head: Head) -> list[Entry]:
         found = [self._replicator.find((job.job, ref.task, ref.output)) for ref in head.refs()]
@@ -398,7 +403,7 @@ def has_lost_segments(job: Job, replicator: Replicator) -> bool:
 
 def _only_task(job: Job) -> Task | None:
     """Return the task of a job that has one besides its data and downloads."""
-    return job.tasks.get(job.task_count - 1) if job.is_single() and not job.is_session else None
+    return job.tasks.get(job.counters.tasks - 1) if job.is_single() and not job.meta.is_session else None
 
 
 def _follow_attempt(folder: _Folder, task: Task) -> None:

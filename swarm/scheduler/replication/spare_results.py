@@ -32,14 +32,14 @@ class SpareResults(Part):
         self._total_bytes = 0
 
     def hold_back(self, job: Job) -> None:
-        """Take what is worth keeping out of `Job.released`, and put in what has been kept long enough."""
+        """Take what is worth keeping out of `Outbox.released`, and put in what has been kept long enough."""
         if not job.keeps_spares():
-            job.released.extend(self._sizes.get(job.job, {}))
+            job.outbox.released.extend(self._sizes.get(job.job, {}))
             self.forget_job(job.job)
             return
         sizes = self._sizes.setdefault(job.job, {})
         deleted: list[int] = []
-        for index in job.released:
+        for index in job.outbox.released:
             size = _spare_bytes(job.tasks[index])
             self._total_bytes += size - sizes.pop(index, 0)
             if size:
@@ -50,12 +50,12 @@ class SpareResults(Part):
             oldest = next(iter(sizes))
             self._total_bytes -= sizes.pop(oldest)
             deleted.append(oldest)
-        job.released = deleted
+        job.outbox.released = deleted
 
     def give_up(self) -> None:
         """Have the present jobs keep nothing more: a node could not run a task, perhaps for lack of room."""
         for job_id in self._sizes:
-            self.term.jobs[job_id].is_short_of_room = True
+            self.term.jobs[job_id].replicas.is_short_of_room = True
             self.term.touched[job_id] = True
 
     def forget_job(self, job: JobId) -> None:

@@ -93,9 +93,14 @@ class TaskCheckpoints:
     def drop_ended(self, job_id: JobId, job: Job | None, workers: dict[NodeId, Worker]) -> None:
         """Have all nodes drop the checkpoints of a job's ended tasks; all of them if `job` is None."""
         for index, saved in list(self.jobs.get(job_id, {}).items()):
-            if job is not None and not job.verdict and saved.is_snapshot():
+            if job is not None and not job.end.verdict and saved.is_snapshot():
                 continue  # its result may yet be lost
-            if job is None or job.verdict or not job.may_run(index) or job.is_final_task(index):
+            if (
+                job is None
+                or job.end.verdict
+                or not job.checkpoints.may_run(index)
+                or job.is_final_task(index)
+            ):
                 self._drop(job_id, index)
                 for node in self._others(workers):
                     self.effects.append(Message(node, TASK_CHECKPOINT, [job_id, index, None]))

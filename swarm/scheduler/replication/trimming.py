@@ -30,12 +30,12 @@ class Trimming(Part):
 
     def tell(self, job: Job, workers: dict[NodeId, Worker]) -> list[Effect]:
         """Return the messages that are due for the last checkpoint of a job."""
-        scope, number = job.scope, job.checkpoint_part
-        having = [node for node, holding in job.records.items() if number in holding.parts]
+        scope, number = job.checkpoints.scope, job.checkpoints.part
+        having = [node for node, holding in job.replicas.holdings.items() if number in holding.parts]
         if scope is None or not having:
             return []
         is_replicated = len(having) >= self._replicas
-        is_everywhere = len(having) == len(job.records)
+        is_everywhere = len(having) == len(job.replicas.holdings)
         told = self._told.setdefault(job.job, {})
         effects: list[Effect] = []
         for node, worker in workers.items():
@@ -47,7 +47,7 @@ class Trimming(Part):
 
     def take_holding(self, job: Job, node: NodeId, holding: Holding | None) -> None:
         """Take what a node keeps of a job, and tell it again if that includes replaced parts."""
-        scope = job.scope
+        scope = job.checkpoints.scope
         if (
             scope is not None
             and holding is not None

@@ -47,7 +47,7 @@ class Reviewer:
         self, job: Job, task: Task, completion: Completion, is_live: bool, now: float
     ) -> tuple[Completion, bool] | None:
         """Take the end of an attempt; return the completion that counts now, and whether that is live."""
-        review = job.review = job.review or Review()
+        review = job.quorums.review = job.quorums.review or Review()
         run = _run_of(completion, self._dispatcher.workers.get(completion.node) if is_live else None)
         if run is None or task.spec.options.pin:
             return None if self._is_spare_failure(job, review, task, completion) else (completion, is_live)
@@ -72,7 +72,7 @@ class Reviewer:
 
     def settle(self, job: Job, index: int, now: float) -> tuple[Completion, bool] | None:
         """Look at an open task again, since checks end and nodes come and go; return as :meth:`take`."""
-        review = job.review
+        review = job.quorums.review
         assert review is not None, "an open task has a review"
         if job.is_final_task(index):
             review.drop(index)
@@ -90,7 +90,7 @@ class Reviewer:
         has_home = last.evidence.has_workspace and any([node in able for node in last.evidence.home])
         if task.spec.options.retries and last.status and not has_home:
             able = []  # its own retries go to other nodes
-        decision = review.decide(runs, able, job.has_all_parts() and total - done - failed < 2)
+        decision = review.decide(runs, able, job.parts.has_all() and total - done - failed < 2)
         if isinstance(decision, list):
             review.wanted[task.index] = self._of_other_platform(decision, last)
             task.is_unplanned = True

@@ -121,8 +121,7 @@ class Validator(Part):
             del tasks[index]
         if not tasks:
             self.forget_job(job.job)
-            job.disagreement = ""
-            job.wanted_runs = {}
+            job.quorums.clear_needs()
         return [tasks[index] for index in sorted(tasks)]
 
     def give_up(self, job: Job, task: Task) -> None:
@@ -202,21 +201,20 @@ class Validator(Part):
         redundancy = self._redundancy
         for job_id in list(redundancy.open):
             job = jobs[job_id]
-            job.disagreement = ""
-            job.wanted_runs = {}
+            job.quorums.clear_needs()
             tasks = self.open_tasks(job)
             if not tasks:
                 continue
             redundancy.unserved[job_id], redundancy.due[job_id] = 0, {}
-            for task in [] if job.verdict or job.is_suspended or job.is_loading else tasks:
+            for task in [] if job.end.verdict or job.pause.is_suspended or job.pause.is_loading else tasks:
                 tally, options = task.tally, task.spec.options
                 step = self._lacking_step(job, task, now)
                 if tally is None or step is None:
                     continue
                 redundancy.due[job_id][task.index] = task
-                if not job.wanted_runs.get(options, False):
+                if not job.quorums.wanted_runs.get(options, False):
                     unused = redundancy.unused(task, tally, self._dispatcher.workers)
-                    job.wanted_runs[options] = step.kind == COMPARE or len(unused) > 0
+                    job.quorums.wanted_runs[options] = step.kind == COMPARE or len(unused) > 0
 
     def give_next(self, job: Job, task: Task, now: float) -> bool:
         """Give out one run or comparison of an open task; return False if none is lacking or finds a node."""
@@ -237,7 +235,7 @@ class Validator(Part):
         """Return the next step of a task if it wants a run or a comparison now; note when to look again."""
         tally = task.tally
         step = None if tally is None or task.is_final() else self._step(job, task, tally)
-        if tally is None or step is None or task.index in job.suspended_tasks:
+        if tally is None or step is None or task.index in job.pause.tasks:
             return None
         if tally.winner is not None or step.kind not in (RUN, COMPARE):
             self.due_at = now  # it is judged in the next pass
@@ -269,10 +267,10 @@ class Validator(Part):
     def _run(self, job: Job, task: Task, tally: Tally, now: float) -> bool:
         dispatcher = self._dispatcher
         unused = self._redundancy.unused(task, tally, dispatcher.workers)
-        if not unused and not task.running and not job.disagreement:
+        if not unused and not task.running and not job.quorums.disagreement:
             answers = who_answered(tally, self._names)
             need = f"task {task.spec.name!r} needs another node for its quorum of {tally.rules.quorum}"
-            job.disagreement = f"waiting: {need}: {answers}" if answers else f"waiting: {need}"
+            job.quorums.disagreement = f"waiting: {need}: {answers}" if answers else f"waiting: {need}"
         able = without_failed_builds(job, task, unused, now)
         able = on_other_machines(job, task, tally, able, dispatcher.workers, now)
         able = self._redundancy.preferred(task, able, now)

@@ -136,7 +136,7 @@ def test_a_failure_told_with_the_vote_that_makes_a_leader_counts_once() -> None:
         env.node.receive_packet(answer, OTHER, env.now)
     job = env.node.scheduler.jobs[JOB]
     assert job.tasks[0].failures == 1
-    assert job.verdict == ""
+    assert job.end.verdict == ""
 
 
 # What is meant for an earlier run of this node

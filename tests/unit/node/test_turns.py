@@ -97,7 +97,7 @@ def test_a_new_leader_knows_the_facts_of_the_last_node_before_it_chooses_winners
     env.say(FACTS, [JOB, [first.to_wire(), second.to_wire()]])
     env.say(INVENTORY, [request, [], []])
     env.take()
-    assert env.node.scheduler.jobs[JOB].verdict == "done"
+    assert env.node.scheduler.jobs[JOB].end.verdict == "done"
 
 
 def test_the_record_of_a_job_that_was_just_forgotten_is_not_copied_on() -> None:

@@ -98,7 +98,7 @@ class JobBuilder:
         self.job = Job(JOB, 1, 0.0)
         for number, one in enumerate(parts):
             self.job.add_part(number, one, self.estimates)
-        self.job.parts_total = len(parts) if total < 0 else total
+        self.job.parts.total = len(parts) if total < 0 else total
         self.check()
 
     def check(self) -> None:
@@ -113,13 +113,13 @@ class JobBuilder:
     def ready(self) -> list[int]:
         """The tasks that are ready, as they would be popped; they stay ready."""
         popped: list[Task] = []
-        for klass in range(len(self.job.classes)):
-            found = self.job.pop_ready(klass)
+        for klass in range(len(self.job.classes.by_options)):
+            found = self.job.ready.pop(self.job.tasks, klass)
             while found is not None:
                 popped.append(found)
-                found = self.job.pop_ready(klass)
+                found = self.job.ready.pop(self.job.tasks, klass)
         for found in popped:
-            self.job.push_back(found)
+            self.job.ready.push(found)
         return [found.index for found in popped]
 
     def start(self, index: int, node: NodeId = ONE, is_ahead: bool = False) -> int:

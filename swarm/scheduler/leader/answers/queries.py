@@ -57,10 +57,11 @@ def answer_question(
     `dispatcher` knows why tasks wait; an archived job needs none.
     """
     if op == "jobs":
-        listed, script = [job for job in jobs.values() if job.parts_added or job.meta], args.get("script")
+        listed = [job for job in jobs.values() if job.parts.added or job.meta.is_known]
+        script = args.get("script")
         if isinstance(script, str):
-            listed = [job for job in listed if job.meta.get("parent") == script or short(job.job) == script]
-        listed = [job for job in listed if PLACE not in args or job.meta.get(PLACE) == args[PLACE]]
+            listed = [job for job in listed if job.meta.script_name == script or short(job.job) == script]
+        listed = [job for job in listed if PLACE not in args or job.meta.raw.get(PLACE) == args[PLACE]]
         children = children_of(jobs)
         return (True, [_listed(job, children, records, watches, dispatcher, now) for job in listed])
     if op == "submitted":
@@ -78,12 +79,12 @@ def answer_question(
         is_missed = is_missed or (op == "outcomes" and not forgotten)  # it may be on its way
         code = CODE_NO_MESH if is_missed else CODE_FAILED
         return (False, {"code": code, "message": forgotten or found, "has_ended": forgotten != ""})
-    if op in SUSPENDING_OPS and found.verdict:
-        message = f"job {short(found.job)} has ended ({found.verdict}): nothing of it can be suspended"
+    if op in SUSPENDING_OPS and found.end.verdict:
+        message = f"job {short(found.job)} has ended ({found.end.verdict}): nothing of it can be suspended"
         return refused(message)
     if op == "cancel" or op in SUSPENDING_OPS:
         return (True, row_of(found, records, now))
-    if not found.parts_added and not found.verdict:
+    if not found.parts.added and not found.end.verdict:
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return refused(message, CODE_NO_MESH)
     if op == "logs" and args.get("missed") is True:
@@ -148,7 +149,7 @@ def why_no_task(job: Job, task: object) -> str:
     """Return that a job has no task of that number, "" when it has."""
     if isinstance(task, int) and task in job.tasks:
         return ""
-    if isinstance(task, int) and 0 <= task < job.task_count:
+    if isinstance(task, int) and 0 <= task < job.counters.tasks:
         return (
             f"task {task} of job {short(job.job)} has ended and was forgotten: its session dropped the future"
         )
@@ -177,7 +178,7 @@ def _listed(
 ) -> dict[str, object]:
     row = row_of(job, records, now)
     row["reason"] = row["reason"] or watches.wait_for_client(job)
-    if dispatcher is not None and not job.verdict and not job.is_loading:
+    if dispatcher is not None and not job.end.verdict and not job.pause.is_loading:
         outlook = whole_outlook(job, children, dispatcher.workers, now)
         row["left_s"] = outlook.left_s if outlook.left_s > 0 else None
         row["is_lower_bound"] = outlook.is_lower_bound
@@ -208,7 +209,7 @@ def _tell_tasks(
     if op == "job" and isinstance(without, list):
         return (True, {"unfit": why_unfit_without(job, without, names, dispatcher)})
     task, cursor = args.get("task"), Cursor(args.get("page"))
-    has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
+    has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.counters.tasks
     if task is not None and not has_log and why_no_task(job, task):
         return refused(why_no_task(job, task))
     if op == "logs":
@@ -222,8 +223,8 @@ def _tell_tasks(
         return (True, cursor.finish(rows, LIST))
     details = details_of(job, now, names, watches, task, args.get("named"), dispatcher, cursor)
     details = {**details, **row_of(job, records, now), "reason": details["reason"]}
-    if isinstance(task, int) and LINEAGE in job.meta and (key := job.key_of(task)):
-        details[LINEAGE] = [key, job.fan_outs.template_of(task), job.meta[LINEAGE]]
+    if isinstance(task, int) and LINEAGE in job.meta.raw and (key := job.keys.of(task)):
+        details[LINEAGE] = [key, job.fan_outs.template_of(task), job.meta.raw[LINEAGE]]
     return (True, cursor.finish(details, "tasks_detail"))
 
 
@@ -231,10 +232,10 @@ def _misses_of(job: Job, jobs: dict[JobId, Job], records: JobRecords, watches: W
     """Return the notes about missed files, also those of the jobs that a script has submitted."""
     name = short(job.job)
     rows: list[object] = []
-    for own in [job, *[other for other in jobs.values() if other.meta.get("parent") == name]]:
+    for own in [job, *[other for other in jobs.values() if other.meta.script_name == name]]:
         rows += filter(is_miss, records.with_log(own.job, watches.output_rows(own.job)))
         rows += watches.miss_rows(own.job)
-    return [] if job.meta.get("allows_missing") else _logs(rows, None)
+    return [] if job.meta.allows_missing else _logs(rows, None)
 
 
 def _logs(printed: list[object], task: object) -> list[object]:
@@ -250,15 +251,15 @@ def _logs(printed: list[object], task: object) -> list[object]:
 
 def _locate(job: Job, records: JobRecords, args: dict[str, object], is_sure: bool) -> tuple[bool, object]:
     index, number = args.get("task"), args.get("output", 0)
-    if not isinstance(index, int) or not isinstance(number, int) or not 0 <= index < job.task_count:
+    if not isinstance(index, int) or not isinstance(number, int) or not 0 <= index < job.counters.tasks:
         wanted = f" {index}" if isinstance(index, int) else " of that kind of number"
-        is_to_come = isinstance(index, int) and index >= 0 and not job.has_all_parts() and not job.verdict
+        is_to_come = isinstance(index, int) and index >= 0 and not job.parts.has_all() and not job.end.verdict
         code = CODE_NO_MESH if is_to_come else CODE_USAGE
         return refused(f"job {short(job.job)} has no task{wanted}", code)
     task = job.tasks.get(index)
     if task is None:
         return refused(why_no_task(job, index))
-    if not task.is_final() and not job.verdict:
+    if not task.is_final() and not job.end.verdict:
         message = f"task {index} has no output {number} at present: it runs, or is to run; wait for it"
         return refused(message, CODE_NO_MESH)
     if task.state != DONE or task.outputs is None or not 0 <= number < len(task.outputs):
@@ -267,12 +268,12 @@ def _locate(job: Job, records: JobRecords, args: dict[str, object], is_sure: boo
     if output.data is None and task.is_released:  # a small output is freed with the large ones beside it
         output = with_data(output, number, records.facts_of(job.job).of_task(index))
     holders = list(task.holders)
-    if output.data is None and not holders and not task.is_released and not (job.verdict and is_sure):
+    if output.data is None and not holders and not task.is_released and not (job.end.verdict and is_sure):
         message = f"no node is known to hold the result of task {index} at present; try again"
         return refused(message, CODE_NO_MESH)
     if output.data is None and not holders and not (task.is_released and args.get("cached") is True):
         message = f"the result of task {index} is lost: no node holds it any more"
-        if task.is_released and not job.is_session:
+        if task.is_released and not job.meta.is_session:
             message = "the result was freed after its use; to store it, list the task in run_graph's `keep`"
         return refused(message)
     value: dict[str, object] = {
@@ -283,6 +284,6 @@ def _locate(job: Job, records: JobRecords, args: dict[str, object], is_sure: boo
         "data": output.data,
         "holders": holders,
         "is_freed": output.data is None and not holders,
-        "lacks_copy": len(holders) == 1 and task.is_kept and not job.is_session,
+        "lacks_copy": len(holders) == 1 and task.is_kept and not job.meta.is_session,
     }
     return (True, value)

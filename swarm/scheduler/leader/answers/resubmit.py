@@ -20,7 +20,8 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, short
-from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_graph import is_available, own_inputs
 from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
@@ -51,7 +52,6 @@ from swarm.wire.messages import (
     KIND_GROUP,
     KIND_PROGRAM,
 )
-from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.wire.stacks import as_rest, is_freed
 
@@ -84,10 +84,10 @@ class _Plan:
     """
 
     def __init__(self, job: Job) -> None:
-        self.left = job.task_count
-        self.marks: Final = bytearray(job.task_count)
-        places = places_in(job.fan_outs.places(job.task_count)) if job.fan_outs.lists else {}
-        self.order: Final = list(places) or range(job.task_count)
+        self.left = job.counters.tasks
+        self.marks: Final = bytearray(job.counters.tasks)
+        places = places_in(job.fan_outs.places(job.counters.tasks)) if job.fan_outs.lists else {}
+        self.order: Final = list(places) or range(job.counters.tasks)
         self.ranks: Final = {index: rank for rank, index in enumerate(places)}
         self.revisits: Final[list[int]] = []
         self.further: dict[tuple[int, int], bool] = {}
@@ -152,7 +152,7 @@ class _Plan:
         for number in range(task.output_count()):
             is_needed = self.is_needed(task.index, number)
             is_wanted = is_needed or (task.is_kept and task.spec.kind != KIND_DATA)
-            is_void = task.index in job.groups or self.marks[task.index] & _STALE != 0
+            is_void = task.index in job.groups.by_task or self.marks[task.index] & _STALE != 0
             find = available_input if is_needed else available_output
             if is_wanted and (is_void or find(job, task, number, records) is None):
                 return True
@@ -222,12 +222,12 @@ def again(
     if refusal:
         return refusal
     plan = _plan_of(job, cursor.is_new and not first)
-    plan.forced = job.task_count - 1 if reruns_script else -1
+    plan.forced = job.counters.tasks - 1 if reruns_script else -1
     plan.advance(job, records, job.slice_tasks if cursor.is_paged else INDEX_MAX)
     if not plan.is_made():
         cursor.has_more = True
         return cursor.finish([], "sources")
-    if not plan.runs and job.verdict == VERDICT_DONE and not job.failed:
+    if not plan.runs and job.end.verdict == VERDICT_DONE and not job.counters.failed:
         return f"job {short(job.job)} is done: there is nothing to run again"
     if plan.lost:
         return _lost_input(job, plan.lost)
@@ -255,11 +255,11 @@ def again(
     job.tasks.repack(mark)
     return {
         "job": job.job,
-        "name": job.name,
+        "name": job.meta.name,
         "on_error": "fail" if job.fails_whole else "continue",
-        "priority": job.priority,
+        "priority": job.meta.priority,
         **{
-            key: job.meta.get(key)
+            key: job.meta.raw.get(key)
             for key in [
                 "keep_s",
                 "origins",
@@ -283,10 +283,10 @@ def again(
 
 
 def _plan_of(job: Job, is_first_page: bool) -> _Plan:
-    plan = job.retry_plan
+    plan = job.retry.plan
     if isinstance(plan, _Plan) and not (is_first_page and plan.is_made()):
         return plan
-    made = job.retry_plan = _Plan(job)
+    made = job.retry.plan = _Plan(job)
     return made
 
 
@@ -302,7 +302,7 @@ def finished_tasks(
     """
     environment: bytes | None = None
     rows: list[object] = []
-    answer: dict[str, object] = {"records": rows, KEY_PARTS: job.meta.get(KEY_PARTS, {})}
+    answer: dict[str, object] = {"records": rows, KEY_PARTS: job.meta.raw.get(KEY_PARTS, {})}
     size = 0
     start = max(first, 0) if isinstance(first, int) else 0
     for task in job.tasks.read(
@@ -330,8 +330,8 @@ def finished_tasks(
             facts = records.facts_of(job.job).of_task(index) if is_lost else []
             made = [(available[at] or with_data(one, at, facts)).to_wire() for at, one in enumerate(outputs)]
             row[6] = _inputs_of(job, task)
-            row.extend([job.key_of(index), spec.name, made])
-        elif spec.kind == KIND_PROGRAM and not job.has_steps:
+            row.extend([job.keys.of(index), spec.name, made])
+        elif spec.kind == KIND_PROGRAM and not job.meta.has_steps:
             row[4], row[6] = spec.payload, _inputs_of(job, task)
             if number < 0 and outputs:
                 row[3] = outputs[0].record  # a brief one
@@ -365,13 +365,13 @@ def _lost_input(job: Job, name: str) -> str:
 def _refusal(job: Job) -> str:
     """Return why a job cannot be run again, "" when it can."""
     name = short(job.job)
-    if not job.verdict:
+    if not job.end.verdict:
         return f"job {name} has not ended; wait for it, or `swarm cancel {name}`"
-    if META_KEY in job.meta:
+    if job.meta.is_process:
         return f"job {name} is an actor or a process; start it again from your program"
-    if job.is_session:
+    if job.meta.is_session:
         return f"job {name} is what a script submitted task by task; run the script again"
-    if not job.has_all_parts():
+    if not job.parts.has_all():
         return f"job {name} never came whole; submit it anew"
     return ""
 
@@ -390,7 +390,7 @@ def with_data(output: Output, number: int, facts: list[Completion]) -> Output:
 
 def available_output(job: Job, task: Task, number: int, records: JobRecords) -> Output | None:
     """Return an output of a task that is done, None when nobody has it any more."""
-    if task.outputs is None or (job.has_lost_segments and not task.is_data):
+    if task.outputs is None or (job.retry.has_lost_segments and not task.is_data):
         return None
     output = task.outputs[number]
     if output.data is None:

@@ -21,8 +21,8 @@ def step_rows(job: Job, cursor: Cursor) -> list[object]:
     The job's `LEFT_OUT` records come first, as those of task -1.
     """
     rows: list[object] = []
-    if cursor.is_new and LEFT_OUT in job.meta:
-        rows.append([-1, "", [], b"", job.meta[LEFT_OUT]])
+    if cursor.is_new and LEFT_OUT in job.meta.raw:
+        rows.append([-1, "", [], b"", job.meta.raw[LEFT_OUT]])
     size = 0
     for task in job.tasks.read(cursor.select(job, _ENDED)):
         if size > _PAGE_BYTES and cursor.is_paged:

@@ -22,7 +22,7 @@ def task_with_inputs(job: Job, records: JobRecords, task: Task) -> dict[str, obj
     wanted: list[tuple[int, int, int]] = []
     inputs = own_inputs(task) + job.layers.of_ended(job.tasks, task)
     for index, output in zip(inputs[::2], inputs[1::2], strict=True):
-        if index in job.groups:
+        if index in job.groups.by_task:
             group = job.tasks[index].spec
             members = zip(group.inputs[::2], group.inputs[1::2], strict=True)
             wanted += [(member, number, output if group.payload else -1) for member, number in members]

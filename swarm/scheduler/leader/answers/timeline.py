@@ -45,13 +45,13 @@ def history_of(
     page["runs"], page["dropped"] = runs, history.dropped
     page["names"] = list(history.names) if runs else []
     page["nodes"] = history.node_rows(names, wall_offset_s)
-    if next_task >= job.task_count and next_run == history.count():
+    if next_task >= job.counters.tasks and next_run == history.count():
         page["states"] = job.tasks.states()
-        page["indexes"] = None if len(job.tasks) == job.task_count else job.tasks.indexes()
+        page["indexes"] = None if len(job.tasks) == job.counters.tasks else job.tasks.indexes()
         page["reused"] = sorted(history.reused)
         page["offered"] = sorted(history.offered - history.reused)
-        page[NOT_REUSED] = job.meta.get(NOT_REUSED, {})
-        page[FAN_OUTS] = job.meta.get(FAN_OUTS, [])
+        page[NOT_REUSED] = job.meta.raw.get(NOT_REUSED, {})
+        page[FAN_OUTS] = job.meta.raw.get(FAN_OUTS, [])
         page["forgotten"] = dict(history.forgotten)
     return page
 
@@ -62,12 +62,12 @@ def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, obj
     page: dict[str, object] = {
         "costs": rows,
         "next": None,
-        "is_map": job.is_map(),
-        "is_session": job.is_session,
+        "is_map": job.meta.is_map,
+        "is_session": job.meta.is_session,
         "pool_times": job.history.pool_times,
     }
-    page["home"] = [names.get(node, "") for node in job.home]
-    room, start = TASKS_PAGE, min(max(first, 0), job.task_count) if isinstance(first, int) else 0
+    page["home"] = [names.get(node, "") for node in job.client.home]
+    room, start = TASKS_PAGE, min(max(first, 0), job.counters.tasks) if isinstance(first, int) else 0
     for task in job.tasks.read(job.tasks.find(ANY, start, TASKS_PAGE + 1)):
         if room <= 0:
             page["next"] = task.index
@@ -81,7 +81,7 @@ def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, obj
 def held_of(job: Job, explainer: Explainer, workers: dict[NodeId, Worker]) -> list[object]:
     """Return [task, state] of those that may be suspended or frozen, which ``states`` does not tell."""
     frozen = [key for worker in workers.values() if worker.is_frozen for key in worker.given]
-    indexes = {*job.suspended_tasks, *[key[1] for key in frozen if key[0] == job.job]}
+    indexes = {*job.pause.tasks, *[key[1] for key in frozen if key[0] == job.job]}
     tasks = job.tasks.read([index for index in sorted(indexes) if index in job.tasks])
     return [[task.index, explainer.state(task)] for task in tasks]
 
@@ -109,4 +109,4 @@ def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
         if not task.is_data:
             rows.append([task.index, task.spec.name, task.number, producers])
         room -= 1 + len(producers) // 16
-    return (rows, job.task_count)
+    return (rows, job.counters.tasks)

@@ -11,7 +11,8 @@ from typing import Final, final
 
 from swarm.core.effects import Notify
 from swarm.core.ids import NODE_ID_SIZE, JobId, short
-from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.lifecycle.outcomes import note_trouble, take_failure, take_success
@@ -58,10 +59,10 @@ class Completions:
     def apply(self, job: Job, completion: Completion, is_live: bool, now: float) -> None:
         """Apply a completion to its job, or hold it until the job has its task."""
         job_id = job.job
-        if not job.may_run(completion.task):
+        if not job.checkpoints.may_run(completion.task):
             return
-        if job.lacks(completion.task) and job.fan_outs.templates and job.has_all_parts():
-            job.ahead_of_items.setdefault(completion.task, []).append(completion)
+        if job.lacks(completion.task) and job.fan_outs.templates and job.parts.has_all():
+            job.expansion.early.setdefault(completion.task, []).append(completion)
             return
         if job.lacks(completion.task):
             self._pending.hold(job_id, completion)
@@ -84,9 +85,9 @@ class Completions:
         if is_overruled(job, task, self._records):
             job.stop(task, completion.attempt, completion.node)
             job.take_back(task)
-        elif job.has_validation and is_vote(task, completion):
+        elif job.classes.has_validation and is_vote(task, completion):
             self._apply_vote(job, task, completion, is_live, now)
-        elif completion.evidence or job.review is not None:
+        elif completion.evidence or job.quorums.review is not None:
             self._apply_reviewed(job, self._reviewer.take(job, task, completion, is_live, now), now)
         else:
             self._apply_outcome(job, task, completion, is_live, now)
@@ -102,10 +103,10 @@ class Completions:
         """Apply the runs that were held back and count now."""
         for job_id in list(self._reviewer.jobs):
             job = self._jobs.get(job_id)
-            if job is None or job.review is None or not job.review.open:
+            if job is None or job.quorums.review is None or not job.quorums.review.open:
                 del self._reviewer.jobs[job_id]
-            elif not job.is_loading:
-                review, count = job.review, -1
+            elif not job.pause.is_loading:
+                review, count = job.quorums.review, -1
                 while count != len(review.open):  # the end of a check decides other tasks
                     count = len(review.open)
                     for index in list(review.open):
@@ -118,7 +119,7 @@ class Completions:
             self._touched[job.job] = True
             self._apply_outcome(job, task, outcome[0], outcome[1], now)
             if was_ready:  # an open task is in no heap
-                job.push_back(task)
+                job.ready.push(task)
 
     def _apply_outcome(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
         if completion.failure is None:
@@ -146,12 +147,12 @@ class Completions:
 
         This happens once, so that a job which cannot end still gets to recompute what it needs.
         """
-        if job.verdict or job.is_restored or job.has_validation or not job.has_all_parts():
+        if job.end.verdict or job.end.is_restored or job.classes.has_validation or not job.parts.has_all():
             return
         if verdict_of(self._records.record(job.job)) == VERDICT_DONE:
             facts = self._records.facts_of(job.job)
             for winner in returned_winners(job.tasks, facts, self._pending.found(job.job)):
-                job.is_restored = True
+                job.end.is_restored = True
                 self._apply_success(job, job.tasks[winner.task], winner, False, now)
 
     def _apply_leader_fact(self, job: Job, task: Task, fact: Completion, now: float) -> None:
@@ -197,7 +198,7 @@ class Completions:
         self._quarantine.on_success(job.job, task, completion.node, self._dispatcher, now)
         unlocated = take_success(job, task, completion, self._dispatcher, is_live)
         self._results.note_task(job, task, now)
-        if job.has_speculative and task.runs_max() > 1 and task.state == DONE and not was_done:
+        if job.classes.has_speculative and task.runs_max() > 1 and task.state == DONE and not was_done:
             self._stragglers.note_success(job, task, completion.attempt)
             if is_live and task.attempts > 1:
                 self._records.add_completion(job.job, choice_of(completion))

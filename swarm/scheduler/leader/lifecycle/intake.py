@@ -9,7 +9,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
-from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS
 from swarm.scheduler.jobs.task_pages import AWAITED
 from swarm.scheduler.jobs.task_states import READY
 from swarm.scheduler.leader.components import Components
@@ -23,7 +24,6 @@ from swarm.scheduler.recovery.inventory import ask_for_ends
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.lent_calls import lent_sizes
 from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
-from swarm.wire.processes import META_KEY
 
 
 @final
@@ -53,28 +53,28 @@ class Intake:
         while True:
             yield cost
             self._touched[job.job] = True
-            size = job.size()
-            if job.has_waiting():
+            size = job.counters.size()
+            if job.parts.has_waiting():
                 cost = take_waiting(job, self._dispatcher.estimates)
                 continue
-            number = job.parts_added
+            number = job.parts.added
             if number not in record.parts or number in read:  # a checkpoint has replaced it, or it is to come
                 number = min([one for one in record.parts if one >= number and one not in read], default=-1)
             if number < 0:
                 return
             read[number] = True
             self.add_part(job, record, News(NEWS_PART, job.job, number), self._background.now)
-            cost = job.size() - size + len(record.parts[number]) // 256
+            cost = job.counters.size() - size + len(record.parts[number]) // 256
 
     def add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:
         """Add one part of a record to its job."""
-        if not job.parts_added and not record.is_kept:
+        if not job.parts.added and not record.is_kept:
             self._effects.extend(ask_for_ends([item.job], list(self._dispatcher.workers), self._me))
         self._custody.note_job(item.job, now)
         if not take_part(job, record, item, self._dispatcher.estimates):
             self._counts["malformed"] += 1
-        job.passed_by = record.passed_by
-        self._custody.note_receiving(item.job, job.passed_by.get(item.number, []))
+        job.replicas.passed_by = record.passed_by
+        self._custody.note_receiving(item.job, job.replicas.passed_by.get(item.number, []))
         self._loans.renew(job, now)
         if apply_checkpoint(job, self._dispatcher.estimates):
             self._on_checkpoint(job, now)
@@ -92,7 +92,7 @@ class Intake:
 
     def apply_intents(self, job: Job, now: float) -> None:
         """Apply a job's cancellation or suspension, or its end under an earlier leader."""
-        if job.parent:
+        if job.ancestry.parent:
             job.inherit(self._jobs)
         heed_task_intents(job, self._records, self._dispatcher)
         if take_end(job, self._records):
@@ -100,7 +100,7 @@ class Intake:
         take_suspension(
             job, self._records, self._lost_clients.has_stopped(job.job), self._config.unpacked_tasks_max
         )
-        if META_KEY in job.meta:
+        if job.meta.is_process:
             may_return = self._lost_clients.is_any_lost() or not self._dispatcher.has_all_reports()
             self._directory.steer(job, may_return, now)
 
@@ -114,7 +114,7 @@ def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> 
         except DecodeError:
             return False
     record.calls.sizes.update(lent_sizes(part))  # a part from the journal has not been decoded before
-    job.calls = record.calls
+    job.inputs.calls = record.calls
     job.add_part(item.number, part, estimates, 2 * job.slice_tasks)
     _close(job, record.parts_total)
     return True
@@ -123,14 +123,14 @@ def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> 
 def take_waiting(job: Job, estimates: Estimates) -> int:
     """Add more tasks of parts that were too large for one step; return how many."""
     count = job.add_waiting(estimates, 2 * job.slice_tasks)
-    _close(job, job.parts_total)
+    _close(job, job.parts.total)
     return count
 
 
 def _close(job: Job, parts_total: int) -> None:
     """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
-    job.parts_total = max(job.parts_total, parts_total)
-    if (parts_total > 1 or job.task_count > 2 * job.slice_tasks) and job.has_all_parts():
+    job.parts.close(parts_total)
+    if (parts_total > 1 or job.counters.tasks > 2 * job.slice_tasks) and job.parts.has_all():
         for task in job.tasks.unpacked():  # no node holds the outputs of the others
             job.release_if_idle(task)
 
@@ -149,10 +149,10 @@ def take_intent(
         records: sends the intent.
         new_keepers: who is being sent the record, and may have been sent all intents before this one.
     """
-    if job.parts_total < record.parts_total:
+    if job.parts.total < record.parts_total:
         _close(job, record.parts_total)
-    job.changed = True
-    holders: list[NodeId] = list(dict.fromkeys([*job.records, *new_keepers]))
+    job.outbox.note_change()
+    holders: list[NodeId] = list(dict.fromkeys([*job.replicas.holdings, *new_keepers]))
     values = {
         INTENT_CANCEL: 0,
         INTENT_CLOSE: record.parts_total,
@@ -178,31 +178,28 @@ def take_end(job: Job, records: JobRecords) -> bool:
     Returns:
         Whether the job has ended by that.
     """
-    record = None if job.verdict else records.record(job.job)
-    if record is None or (job.offered and not job.parts_added):
+    record = None if job.end.verdict else records.record(job.job)
+    if record is None or (job.replicas.offered and not job.parts.added):
         return False
     verdict = VERDICTS[min(record.ended, len(VERDICTS)) - 1] if record.ended else ""
     if record.is_cancelled and not job.is_cancelled and verdict in ("", VERDICT_CANCELLED):
         job.cancel("cancelled")
-    if not verdict or not job.parts_added:
+    if not verdict or not job.parts.added:
         return False
-    if verdict == VERDICT_FAILED and not job.failed:
+    if verdict == VERDICT_FAILED and not job.counters.failed:
         return False
-    if verdict == VERDICT_DONE and job.failed and not job.is_session:
+    if verdict == VERDICT_DONE and job.counters.failed and not job.meta.is_session:
         return False  # it is done on the other side of a cut; here it lacks results
     if verdict == VERDICT_DONE and not _has_all_results(job):
         return False
-    job.verdict = verdict
-    if verdict == VERDICT_FAILED:
-        job.reason = job.reason or why_failed(job)
-    job.is_reloaded = True
-    job.kept_bytes = bytes_in_memory(job)
-    job.ended_at = max(record.ended_at, job.started_at)
-    job.changed = True
+    if verdict == VERDICT_FAILED and not job.end.reason:
+        job.end.explain(why_failed(job))
+    job.end.reload(verdict, max(record.ended_at, job.started_at), bytes_in_memory(job))
+    job.outbox.note_change()
     for task in job.tasks.unpacked():
         job.take_back(task)
     return True
 
 
 def _has_all_results(job: Job) -> bool:
-    return job.has_all_parts() and not job.tasks.find(AWAITED, 0, 1)
+    return job.parts.has_all() and not job.tasks.find(AWAITED, 0, 1)

@@ -7,7 +7,8 @@ from typing import Final
 from swarm.core.effects import Effect, Message
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS
 from swarm.scheduler.jobs.task_pages import inline_bytes, selector
 from swarm.scheduler.jobs.task_states import FAILED
 from swarm.scheduler.leader.retention.periods import ttl_of
@@ -21,7 +22,6 @@ from swarm.wire.messages import (
     JOB_FORGET,
     KIND_DATA,
 )
-from swarm.wire.processes import META_KEY
 
 FEW_TASKS: Final = 100
 """A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
@@ -48,27 +48,29 @@ def finish_job(
         Messages to the nodes.
     """
     assert job.is_complete(), "a job ends when all its tasks are final"
-    assert not job.verdict, "a job ends once"
-    if job.failed and (not job.is_session or META_KEY in job.meta):  # how a process ended outlives its job
-        job.verdict = VERDICT_FAILED
-        job.reason = job.reason or why_failed(job)
-    elif job.cancelled or (job.is_cancelled and not job.has_all_parts()):
-        job.verdict = VERDICT_CANCELLED
+    assert not job.end.verdict, "a job ends once"
+    if job.counters.failed and (
+        not job.meta.is_session or job.meta.is_process
+    ):  # how a process ended outlives its job
+        verdict = VERDICT_FAILED
+        if not job.end.reason:
+            job.end.explain(why_failed(job))
+    elif job.counters.cancelled or (job.is_cancelled and not job.parts.has_all()):
+        verdict = VERDICT_CANCELLED
     else:
-        job.verdict = VERDICT_DONE
-    job.ended_at = now
-    job.changed = True
-    job.kept_bytes = bytes_in_memory(job)
-    records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
+        verdict = VERDICT_DONE
+    job.end.decide(verdict, now, bytes_in_memory(job))
+    job.outbox.note_change()
+    records.intend(job.job, INTENT_END, VERDICTS.index(job.end.verdict) + 1, now)
     for task in job.tasks.unpacked():
-        if task.spec.kind == KIND_DATA and not task.is_kept and task.index not in job.lent:
-            drop = [node for node in task.holders if task.has_data() or node not in job.records]
+        if task.spec.kind == KIND_DATA and not task.is_kept and task.index not in job.inputs.lent:
+            drop = [node for node in task.holders if task.has_data() or node not in job.replicas.holdings]
             dispatcher.release(job, task.index, task.spec.output_count, drop)
             task.holders = {node: True for node in task.holders if node not in drop}
     ended: list[object] = [job.job]
     effects: list[Effect] = []
     for node in dispatcher.workers:
-        if node not in job.records and node not in new_keepers and node != me:
+        if node not in job.replicas.holdings and node not in new_keepers and node != me:
             effects.append(Message(node, JOB_ENDED, [ended]))
     return effects
 
@@ -93,10 +95,10 @@ def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig, bytes_max: int)
     order: list[tuple[float, int, JobId]] = []
     total, tasks = 0, 0
     for job_id, job in jobs.items():
-        takes_memory = job.kept_bytes > 0 or len(job.tasks) > FEW_TASKS
-        if job.verdict and takes_memory and ttl_of(job, config) > config.session_ttl_s:
-            order.append((-job.ended_at, -job.order, job_id))
-            total += job.kept_bytes
+        takes_memory = job.end.kept_bytes > 0 or len(job.tasks) > FEW_TASKS
+        if job.end.verdict and takes_memory and ttl_of(job, config) > config.session_ttl_s:
+            order.append((-job.end.at, -job.order, job_id))
+            total += job.end.kept_bytes
             tasks += len(job.tasks)
     room = min(config.ended_bytes_max, bytes_max)
     if total <= room and tasks <= config.ended_tasks_max:
@@ -108,10 +110,10 @@ def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig, bytes_max: int)
         job = jobs[job_id]
         count = len(job.tasks) if len(job.tasks) > FEW_TASKS else 0
         is_one_too_many = tasks > 0 and count > 0 and tasks + count > config.ended_tasks_max
-        if job.kept_bytes > room or is_one_too_many:
+        if job.end.kept_bytes > room or is_one_too_many:
             crowded.append(job)
         else:
-            room -= job.kept_bytes
+            room -= job.end.kept_bytes
             tasks += count
     return crowded
 
@@ -121,6 +123,6 @@ def why_failed(job: Job) -> str:
     for task in job.tasks.read(job.tasks.find(_FAILED, 0, job.slice_tasks)):
         failure = task.failure
         if failure is not None and failure.kind not in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
-            others = f" ({job.failed} tasks failed)" if job.failed > 1 else ""
+            others = f" ({job.counters.failed} tasks failed)" if job.counters.failed > 1 else ""
             return f"task {task.spec.name} failed: {failure.summary()}{others}"
-    return f"{job.failed} tasks failed"
+    return f"{job.counters.failed} tasks failed"

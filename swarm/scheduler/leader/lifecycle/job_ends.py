@@ -55,18 +55,18 @@ class JobEnds:
             summary = summary_to_keep(job, self._jobs, self._records, self._dispatcher, now)
             self._records.add_summary(job_id, summary)
             self._custody.withhold(job, now)
-        if job.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
+        if job.end.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
             self._start_retention(job, now)
             self._results.note_job(job, now)
-        if job.verdict:
+        if job.end.verdict:
             self._custody.want_comparison(job_id, now)
 
     def _may_end(self, job: Job, now: float) -> bool:
         """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
         if (
-            job.verdict
+            job.end.verdict
             or not job.is_complete()
-            or job.idle_groups
+            or job.groups.idle
             or self._takeover.may_recompute(job)
             or self._background.has(job.job)
         ):
@@ -81,11 +81,11 @@ class JobEnds:
 
     def _start_retention(self, job: Job, now: float) -> None:
         """Set when an ended job expires, counted from now if the time of its end is unknown."""
-        if job.ended_at < 0:
-            job.ended_at = now
         record = self._records.record(job.job)
+        record_bytes = 0
         if record is not None:
-            job.kept_bytes += record.log.memory_bytes() + max(record.part_bytes - TINY_BYTES, 0)
+            record_bytes = record.log.memory_bytes() + max(record.part_bytes - TINY_BYTES, 0)
+        job.end.begin_retention(record_bytes, now)
         self._timers.set(TIMER_EXPIRE, job.job, now + first_ttl_of(job, self._config, len(self._jobs)))
         self._has_ended = True
 
@@ -94,15 +94,17 @@ class JobEnds:
         if self._has_ended:
             self._has_ended = False
             for job in crowded_out(self._jobs, self._config, self._records.budget.bytes_max // 2):
-                if not job.is_crowded_out:
-                    job.is_crowded_out = True
-                    when = max(now, job.ended_at + self._config.session_ttl_s)
+                if not job.end.is_crowded_out:
+                    job.end.is_crowded_out = True
+                    when = max(now, job.end.at + self._config.session_ttl_s)
                     self._timers.set(TIMER_EXPIRE, job.job, when)
 
     def _awaits_restart(self, job: Job) -> bool:
         """Return whether a script's graph stays in memory, where the script's next attempt would look."""
         has_room = len(self._jobs) <= self._config.jobs_max // 2 and len(job.tasks) <= LARGE_TASKS
-        is_wanted = "graph" in job.meta and not (job.is_discarded or job.is_crowded_out or job.is_abandoned)
+        is_wanted = job.meta.graph is not None and not (
+            job.end.is_discarded or job.end.is_crowded_out or job.client.is_abandoned
+        )
         return has_room and is_wanted and may_run_again(self._jobs, job)
 
     def expire(self, job: Job, now: float) -> None:
@@ -110,10 +112,10 @@ class JobEnds:
         if self._awaits_restart(job):
             self._timers.set(TIMER_EXPIRE, job.job, now + self._config.session_ttl_s)
             return
-        if job.is_loading and keep_of(job, self._config):
+        if job.pause.is_loading and keep_of(job, self._config):
             self._takeover.request_load(job.job, True, now)
             return
-        if job.is_loading:
+        if job.pause.is_loading:
             self._records.forget(job.job, verdict_of(self._records.record(job.job)), now)
             return
         self._logs.write(job, now)

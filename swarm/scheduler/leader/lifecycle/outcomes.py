@@ -44,10 +44,10 @@ def take_success(
     worker = dispatcher.workers.get(completion.node)
     if completion.node != REUSED:  # its duration says nothing about a run
         dispatcher.observe(job, task, completion)
-    if task.index in job.calls.sizes:
-        completion = job.calls.usable(completion, is_live)
+    if task.index in job.inputs.calls.sizes:
+        completion = job.inputs.calls.usable(completion, is_live)
         if is_stub(completion.outputs):
-            is_live, job.stubs[task.index] = False, True
+            is_live, job.inputs.stubs[task.index] = False, True
         elif is_stub(task.outputs):
             job.revive_if_lost(task)
     if is_live and worker is None and _is_made_anew(task, completion):
@@ -59,8 +59,8 @@ def take_success(
     maker = completion.node if task.running.get(completion.attempt) == completion.node else b""
     if not job.accept_success(task, completion, is_live and worker is not None) and task.state != DONE:
         dispatcher.recall_ahead(job, task)
-    won = job.won
-    job.won = []
+    won = job.outbox.won
+    job.outbox.won = []
     doubtful: list[Task] = []
     for index in won:
         winner = job.tasks[index]

@@ -156,7 +156,7 @@ def _readers_once(job: Job, task: Task, groups: dict[tuple[JobId, int], bool]) -
     """Return who reads a lost task, but not through `groups`; add its groups there, to be described anew."""
     found: list[int] = []
     for index in task.dependents:
-        if index not in job.groups:
+        if index not in job.groups.by_task:
             found.append(index)
         elif (job.job, index) not in groups:
             groups[(job.job, index)] = True
@@ -221,7 +221,7 @@ def drop_released(job: Job | None, pending: Pending) -> list[JobId]:
     """Give up unwanted results when all parts are here that may need them; return the job, if so."""
     if job is None:
         return []
-    dropped = pending.take_released(job.job, job.parts_added)
+    dropped = pending.take_released(job.job, job.parts.added)
     for task in dropped:
         if task in job.tasks and not job.tasks.unkeep_waiting(task):
             mark = job.tasks.mark()

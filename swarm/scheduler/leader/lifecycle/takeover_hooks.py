@@ -81,7 +81,7 @@ class TakeoverHooks(Leader):
         )
 
     def on_adopted(self, job: Job, found: list[Found], now: float) -> None:
-        if job.has_brought and any([_is_upload(job, row) for row in found]):
+        if job.inputs.has_brought and any([_is_upload(job, row) for row in found]):
             self._components.custody.forgive(job.job)
         self._components.results.note_copies(job, found, now)
 

@@ -19,7 +19,8 @@ from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.expansion import restore_items
-from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_pages import inline_bytes
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
 from swarm.scheduler.leader.answers.resubmit import with_data
@@ -29,7 +30,6 @@ from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
 from swarm.wire.facts import REUSED, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.orders import InputRef
-from swarm.wire.step_outputs import has_step_outputs
 
 WHOLE: Final = 1
 PAGED: Final = 2
@@ -47,7 +47,7 @@ def pack_archive(
     tasks: list[object] = []
     numbers, first, size, layout = sorted(record.parts, reverse=True), 0, 0, WHOLE
     lists = sorted(job.fan_outs.lists.items(), reverse=True)
-    while numbers or lists or first < job.task_count:
+    while numbers or lists or first < job.counters.tasks:
         if size >= page_bytes:
             yield zlib.compress(pack([parts, tasks]), 1)
             parts, tasks, size, layout = [], [], 0, PAGED
@@ -64,15 +64,15 @@ def pack_archive(
             tasks.append(_row_of(job, task, record))
             size += ROW_BYTES + inline_bytes(task) + (len(task.failure.traceback) if task.failure else 0)
         first += _TASKS_AT_ONCE
-    counters = [job.done, job.failed, job.cancelled, job.attempts, job.duplicates, job.unsure]
-    fields: list[object] = [layout, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
+    counters = job.counters.to_stored()
+    fields: list[object] = [layout, parts, job.parts.total, job.end.verdict, job.end.reason, counters, tasks]
     yield pack([*fields, record.log.packed(), job.history.to_wire(names, wall_offset_s)])
 
 
 def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:
     outputs: list[object] = []
     for number, output in enumerate([] if task.is_data else task.outputs or []):
-        is_wanted = output.data is None and (_may_be_retried(job) or len(job.keys) > 0)
+        is_wanted = output.data is None and (_may_be_retried(job) or len(job.keys.data) > 0)
         outputs.append(
             with_data(output, number, record.facts.of_task(task.index) if is_wanted else []).to_wire()
         )
@@ -104,11 +104,9 @@ def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
     )
     counters = body.take_body()
     yield from _read_rows(job, parts, body.take_list())
-    job.parts_total = parts_total
-    job.verdict = verdict
-    job.reason = reason
-    job.done, job.failed, job.cancelled = counters.take_int(), counters.take_int(), counters.take_int()
-    job.attempts, job.duplicates, job.unsure = counters.take_int(), counters.take_int(), counters.take_int()
+    job.parts.close(parts_total)
+    job.end.restore(verdict, reason)
+    job.counters.restore(counters)
     log.extend(log_rows(body.take_bytes()))
     if body.has_more():
         job.history.restore(body.take_body())
@@ -117,7 +115,7 @@ def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
 def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[int]:
     estimates = Estimates(1.0, 0.0)
     for row in parts:
-        part, count = body_of(row), job.task_count
+        part, count = body_of(row), job.counters.tasks
         number = part.take_index()
         blob = part.take_bytes()
         if part.has_more():
@@ -125,10 +123,10 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
             continue
         job.add_part(number, job_part_untrusted(blob), estimates, job.slice_tasks)
         apply_checkpoint(job, estimates)
-        yield job.task_count - count
-        while job.has_waiting():
+        yield job.counters.tasks - count
+        while job.parts.has_waiting():
             yield job.add_waiting(estimates, job.slice_tasks)
-        job.ready = [[] for _ in job.ready]  # nothing of it will run
+        job.ready.clear()
     for row in tasks:
         fields, mark = body_of(row), job.tasks.mark()
         task = job.tasks.get(fields.take_index())
@@ -136,9 +134,7 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
             _restore(task, fields)
             if task.ran_on == REUSED:
                 job.history.reused.add(task.index)
-            job.has_layers |= has_step_outputs(task.outputs or []) and not job.has_numbered_steps
-            if job.has_layers:
-                job.layers.add(task.index, 0, task.outputs or [])
+            job.restore_layers(task)
         job.tasks.repack(mark)
         yield 1
 
@@ -171,4 +167,4 @@ def large_objects(job: Job) -> list[InputRef]:
 
 
 def _may_be_retried(job: Job) -> bool:
-    return job.verdict != VERDICT_DONE or job.failed > 0
+    return job.end.verdict != VERDICT_DONE or job.counters.failed > 0

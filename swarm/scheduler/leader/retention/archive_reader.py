@@ -188,7 +188,7 @@ class ArchiveReader:
             return
         index = request.args.get("task")
         if request.op == "again":
-            job.has_lost_segments = has_lost_segments(job, self._replicator)
+            job.retry.has_lost_segments = has_lost_segments(job, self._replicator)
             self._find_holders(job, [task.index for task in job.tasks.unpacked()], -1)
         elif request.op == "locate" and isinstance(index, int) and index in job.tasks:
             number = request.args.get("output", 0)

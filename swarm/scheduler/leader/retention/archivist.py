@@ -17,7 +17,8 @@ from typing import Final, final
 from swarm.core.effects import Message, SpillObject
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.background import Background
-from swarm.scheduler.jobs.job import VERDICT_CANCELLED, Job
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.state.end import VERDICT_CANCELLED
 from swarm.scheduler.leader.answers.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
@@ -33,7 +34,6 @@ from swarm.scheduler.replication.snapshots import result_head
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
-from swarm.wire.job_part import ALONE
 from swarm.wire.messages import ENCODING_RAW, JOB_ENDED, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 from swarm.wire.step_outputs import has_step_outputs
@@ -82,9 +82,14 @@ class Archivist(Owner):
         kinds = [task.spec.kind for task in job.tasks.unpacked()] if is_asked else []
         if is_watched and kinds and all([kind in (KIND_DATA, KIND_PYTHON) for kind in kinds]):
             self._unfetched[job.job] = _results_of(job)
-        if job.is_single() and not (job.failed or job.cancelled or job.is_session):
+        if job.is_single() and not (job.counters.failed or job.counters.cancelled or job.meta.is_session):
             for other in self._jobs.values():
-                if other.script == job.job and other.life[0] and other.verdict and ALONE not in other.meta:
+                if (
+                    other.meta.script == job.job
+                    and other.meta.life[0]
+                    and other.end.verdict
+                    and not other.meta.is_alone
+                ):
                     self._note_fetched(other.job, now)
 
     def let_go(self, job: Job, now: float) -> float:
@@ -95,16 +100,16 @@ class Archivist(Owner):
         idle_s = now - max(self._begun.get(job.job, now), self._synced_at)
         is_writing = self._background.has(job.job)
         is_stuck = idle_s >= self._config.session_ttl_s and not is_writing
-        is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
+        is_crowded = job.end.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
         why = ""
-        if (job.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
+        if (job.end.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
             why = "later jobs needed the memory"
-        elif not keep_s or (now - job.ended_at >= keep_s and job.job not in self._retries()):
+        elif not keep_s or (now - job.end.at >= keep_s and job.job not in self._retries()):
             why = f"they were kept for {period_text(keep_s or ttl_of(job, self._config))}"
         if why:
             is_dated = self._records.archived.wall_offset_s != 0
             note = self._records.archived.note(why, now) if keep_s or is_dated else None
-            self._records.forget(job.job, job.verdict, now, note)
+            self._records.forget(job.job, job.end.verdict, now, note)
             return math.inf
         draft = self._drafts.get(job.job, [])
         is_whole = len(draft) > 0 and all(
@@ -144,11 +149,13 @@ class Archivist(Owner):
             if entry is None or entry.owner is not self or len(self._replicator.synced(entry)) < wanted:
                 return
         is_fetched = self._unfetched.get(job.job) == {} or job.job in self._records.archived.saved
-        fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
+        fields: list[object] = [now - job.end.at, keep_of(job, self._config), is_fetched]
         head = result_head(job)
         objects = [draft[-1], *draft[:-1], *large_objects(job), *(head.refs() if head else [])]
-        fields.extend([final_row(job, self._jobs, self._records, now), job.retry_of, pack_objects(objects)])
-        self._records.forget(job.job, job.verdict, now, fields)
+        fields.extend(
+            [final_row(job, self._jobs, self._records, now), job.meta.retry_of, pack_objects(objects)]
+        )
+        self._records.forget(job.job, job.end.verdict, now, fields)
 
     def on_forgotten(self, job_id: JobId, job: Job | None, found: list[Found], now: float) -> bool:
         """Take that a tombstone is new or has changed; return whether its job is archived.
@@ -174,7 +181,7 @@ class Archivist(Owner):
                 self.take_found(row, now)
             self._untracked[job_id] = True
             self.wake_at(now + TICK_S)
-        if self._archived and (job is None or not job.is_session):
+        if self._archived and (job is None or not job.meta.is_session):
             self._expire_at = min(self._expire_at, max(now + TICK_S, self._check_from))
             self.wake_at(self._expire_at)
         return archived is not None
@@ -295,9 +302,9 @@ class Archivist(Owner):
     def _remove(self, job_id: JobId, now: float) -> str:
         """Drop the results of a job; return why not."""
         name, job = short(job_id), self._jobs.get(job_id)
-        verdict = self._records.verdict(job_id) if job is None else job.verdict
+        verdict = self._records.verdict(job_id) if job is None else job.end.verdict
         record = self._records.record(job_id)
-        if job is not None and job.is_loading:
+        if job is not None and job.pause.is_loading:
             verdict = verdict_of(record)
         if record is not None and record.is_oversized:
             verdict = verdict_of(record) or VERDICT_CANCELLED
@@ -316,15 +323,15 @@ class Archivist(Owner):
             fields = archived.to_wire(self._records.archived.uptime_s(now))
             fields[2] = True
             self._records.forget(job_id, self._records.verdict(job_id), now, fields)
-        elif (job := self._jobs[job_id]).verdict and job_id not in self._records.archived.saved:
-            self._records.note_saved(job_id, job.verdict)
+        elif (job := self._jobs[job_id]).end.verdict and job_id not in self._records.archived.saved:
+            self._records.note_saved(job_id, job.end.verdict)
             for node in self._workers:
                 if node != self._me:
-                    self.effects.append(Message(node, JOB_ENDED, [[], [[job_id, job.verdict]]]))
+                    self.effects.append(Message(node, JOB_ENDED, [[], [[job_id, job.end.verdict]]]))
 
     def _note_files_saved(self, job: Job, now: float) -> None:
         """Take that a client has saved the files of a graph; it may still want large values."""
-        if job.verdict and job.has_layers:
+        if job.end.verdict and job.has_layers:
             wanted = self._unfetched[job.job] if job.job in self._unfetched else _results_of(job)
             self._unfetched[job.job] = {name: True for name in wanted if not _is_of_step(job, *name)}
             self._announce_later(job.job, now)
@@ -339,8 +346,8 @@ class Archivist(Owner):
         """Return the jobs that hold results of a retry that is kept, and that retry."""
         found = {one.retry_of: job_id for job_id, one in self._archived.items() if one.retry_of}
         for job in self._jobs.values():
-            if job.retry_of and not self._records.verdict(job.job):
-                found[job.retry_of] = job.job
+            if job.meta.retry_of and not self._records.verdict(job.job):
+                found[job.meta.retry_of] = job.job
         return found
 
     # Time

@@ -38,12 +38,12 @@ class LogReplicas(Part):
 
     def write(self, job: Job, now: float) -> int:
         """Append what a job has printed to its log, on all keepers; return the bytes sent to one of them."""
-        count = self._watches.unsaved.pop(job.job, 0) if job.parts_added else 0
-        lasting = self.term.jobs.get(job.owner, job)  # a copy of a service lives as long as its owner
+        count = self._watches.unsaved.pop(job.job, 0) if job.parts.added else 0
+        lasting = self.term.jobs.get(job.meta.owner, job)  # a copy of a service lives as long as its owner
         if not count or not keep_of(lasting, self.term.config):
             return 0
         count = self._records.add_log(job.job, self._watches.output_rows(job.job)[-count:], now)
-        return self.send(job.job, list(job.records), count) if count else 0
+        return self.send(job.job, list(job.replicas.holdings), count) if count else 0
 
     def send(self, job: JobId, keepers: list[NodeId], count: int = 0) -> int:
         """Send the last `count` rows of a log, or all, to keepers; return the most bytes that one gets."""

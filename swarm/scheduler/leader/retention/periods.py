@@ -25,11 +25,10 @@ def keep_of(job: Job, config: SchedulerConfig) -> float:
 
     There is always `session_ttl_s` for a client to fetch the results.
     """
-    asked = job.meta.get("keep_s")
-    if job.is_session or job.is_discarded or not (job.parts_added or job.is_loading):
+    if job.meta.is_session or job.end.is_discarded or not (job.parts.added or job.pause.is_loading):
         return 0.0
-    if isinstance(asked, (int, float)) and 0 <= asked < 1e12:
-        return max(float(asked), config.session_ttl_s)
+    if job.meta.keep_s is not None:
+        return max(job.meta.keep_s, config.session_ttl_s)
     return max(config.keep_s, config.session_ttl_s) if config.keep_s else 0.0
 
 
@@ -38,20 +37,20 @@ def ttl_of(job: Job, config: SchedulerConfig, is_large: bool = False) -> float:
 
     A session's results were for its client alone; a script that runs again wants those of its sessions.
     """
-    if job.is_discarded:
+    if job.end.is_discarded:
         return DISCARDED_TTL_S
     keep_s = keep_of(job, config)
     if keep_s and (is_large or len(job.tasks) > LARGE_TASKS):
         return min(config.archive_s, config.session_ttl_s)
     if keep_s:
         return min(config.archive_s, MEMORY_SHARE * keep_s)
-    return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
+    return config.session_ttl_s if job.meta.is_session and not job.meta.life[0] else config.results_ttl_s
 
 
 def first_ttl_of(job: Job, config: SchedulerConfig, job_count: int) -> float:
     """Return :func:`ttl_of` for a job of whose end a leader with `job_count` jobs has just learned."""
     ttl_s = ttl_of(job, config)
-    if job.is_reloaded and job_count > MANY_JOBS and keep_of(job, config):
+    if job.end.is_reloaded and job_count > MANY_JOBS and keep_of(job, config):
         return min(ttl_s, max(RELOADED_SHARE * ttl_s, RELOADED_MIN_S))
     return ttl_s
 

@@ -12,7 +12,6 @@ from typing import Final, final
 from swarm.core.ids import AttemptKey, NodeId, name_of, short
 from swarm.core.resources import resource_words, whole_cores
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, STATE_NAMES, WAITING, Task
 from swarm.scheduler.placement import decisions
@@ -57,14 +56,14 @@ class Explainer:
         """Return one line about a task; "" when there is nothing to say, as of one that never ran."""
         if task.tally is not None and task.state in (READY, ASSIGNED, DONE):
             return why_of(task.tally, [self._name(node) for node in task.running.values()], self._names)
-        if task.is_final() or self._job.verdict:
+        if task.is_final() or self._job.end.verdict:
             has_run = task.state == DONE or any(task.ran_on)
             return _why_there(task) if has_run and not task.is_data else ""
         if task.state == ASSIGNED:
             return self._why_running(task)
-        if task.index in self._job.suspended_tasks:
+        if task.index in self._job.pause.tasks:
             return "it is suspended"
-        if self._job.is_suspended:
+        if self._job.pause.is_suspended:
             return "its job is suspended"
         if task.state == WAITING:
             return f"waits for {self._awaited(task)}"
@@ -78,7 +77,7 @@ class Explainer:
         if task.is_final():
             return STATE_NAMES[task.state]
         if not task.running:
-            return "suspended" if task.index in self._job.suspended_tasks else STATE_NAMES[task.state]
+            return "suspended" if task.index in self._job.pause.tasks else STATE_NAMES[task.state]
         return "frozen" if all([self._is_frozen(node) for node in task.running.values()]) else "running"
 
     def _is_frozen(self, node: NodeId) -> bool:
@@ -91,7 +90,7 @@ class Explainer:
         """Return the first input of a task that is not done, and how many others are not."""
         for index in producers_of(task):
             source = self._job.tasks[index]
-            if source.state != DONE and index in self._job.groups:
+            if source.state != DONE and index in self._job.groups.by_task:
                 return self._awaited(source)
             if not source.is_final():
                 more = f" and {task.waiting_count - 1} more" if task.waiting_count > 1 else ""
@@ -231,9 +230,9 @@ class Explainer:
             return text
         most, other = -others[0][0], shares[others[0][1]]
         rank = ""
-        if other.priority > self._job.priority + self._job.parent_priority:
+        if other.priority > self._job.meta.priority + self._job.ancestry.parent_priority:
             rank = f" with priority {other.priority}"
-        listed = parent_of(other.job.meta) or other.job.job  # `swarm jobs` shows a script for its work
+        listed = other.job.meta.script or other.job.job  # `swarm jobs` shows a script for its work
         return f"{text}, job {short(listed)[:8]} of {other.account.name}{rank} has {most:g}"
 
 
@@ -241,12 +240,12 @@ def why_unfit_without(
     job: Job, nodes: list[object], names: dict[NodeId, str], dispatcher: Dispatcher | None
 ) -> str | None:
     """Return why some tasks cannot run without some nodes: "" if all can, None while parts are missing."""
-    if job.verdict or dispatcher is None:
+    if job.end.verdict or dispatcher is None:
         return ""
-    if not job.has_all_parts():
+    if not job.parts.has_all():
         return None
     others = [worker for worker in dispatcher.workers.values() if worker.node not in nodes]
-    for options in job.classes:
+    for options in job.classes.by_options:
         if not any([worker.could_run(options) for worker in others]):
             fitting = [worker for worker in others if not worker.why_unfit(options)]
             nearest = fitting[0] if fitting else nearest_miss(others, options)

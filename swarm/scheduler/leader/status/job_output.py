@@ -240,8 +240,8 @@ class AllOutput:
         order: list[tuple[bool, float, JobId]] = []
         for job_id in self._logs:
             job = jobs.get(job_id)
-            is_ended = job is not None and job.verdict != ""
-            since = 0.0 if job is None else job.ended_at if is_ended else job.started_at
+            is_ended = job is not None and job.end.verdict != ""
+            since = 0.0 if job is None else job.end.at if is_ended else job.started_at
             order.append((not is_ended, since, job_id))
         order.sort()
         for _, _, job_id in order:

@@ -63,9 +63,9 @@ class ProgressReports:
         self._due_at = now + PAUSE_S + PAUSE_NODE_S * len(self._term.workers)
         for job_id, subscribers in list(self._sent.items()):
             job = self._term.jobs.get(job_id)
-            if self._records.verdict(job_id) or (job is not None and job.verdict):
+            if self._records.verdict(job_id) or (job is not None and job.end.verdict):
                 del self._sent[job_id]
-            elif job is not None and job.parts_added and not job.is_loading:
+            elif job is not None and job.parts.added and not job.pause.is_loading:
                 data = self._report(job, now).packed()
                 row: list[object] = [NO_TASK, 0, STREAM_JOB_PROGRESS, 0, data, self._me]
                 for node in [node for node, sent in subscribers.items() if sent != data]:
@@ -76,7 +76,7 @@ class ProgressReports:
     def _report(self, job: Job, now: float) -> ProgressReport:
         workers = self._term.workers
         outlook = whole_outlook(job, children_of(self._term.jobs), workers, now)
-        facts = self._records.facts_of(job.job).of_task(job.task_count - 1) if is_script(job) else []
+        facts = self._records.facts_of(job.job).of_task(job.counters.tasks - 1) if is_script(job) else []
         return ProgressReport(
             stages=outlook.stages,
             left_s=outlook.left_s,

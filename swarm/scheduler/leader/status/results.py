@@ -92,19 +92,19 @@ def results_of(
                 }
             )
     if job.fan_outs.templates and "next" not in answer:
-        answer["places"] = job.fan_outs.places(job.task_count)
+        answer["places"] = job.fan_outs.places(job.counters.tasks)
     return answer
 
 
 def _about(job: Job) -> dict[str, object]:
     """Return what an answer to "results" says besides its rows."""
-    answer: dict[str, object] = {"state": job.state(), "job": job.job}
-    if job.retry_of:
-        answer["retry_of"], answer["shift"] = job.retry_of, job.shift
-        if isinstance(job.meta.get("reused"), list):
-            answer["reused"] = job.meta["reused"]
-    if isinstance(job.meta.get("origins"), list):
-        answer["origins"] = job.meta["origins"]
+    answer: dict[str, object] = {"state": job.end.state(), "job": job.job}
+    if job.meta.retry_of:
+        answer["retry_of"], answer["shift"] = job.meta.retry_of, job.meta.shift
+        if isinstance(job.meta.raw.get("reused"), list):
+            answer["reused"] = job.meta.raw["reused"]
+    if isinstance(job.meta.raw.get("origins"), list):
+        answer["origins"] = job.meta.raw["origins"]
     return answer
 
 
@@ -140,7 +140,7 @@ def outcomes_of(job: Job, cursor: Cursor, args: dict[str, object]) -> dict[str, 
             has_room = cursor.used_bytes < ANSWER_BYTES_MAX
             rows.append([which, (completion if has_room else without_data(completion)).to_wire()])
             cursor.used_bytes += data_bytes(completion)
-    return {"outcomes": rows, "count": job.task_count, "has_ended": job.verdict != ""}
+    return {"outcomes": rows, "count": job.counters.tasks, "has_ended": job.end.verdict != ""}
 
 
 def calls_of(job: Job, cursor: Cursor, names: dict[NodeId, str]) -> list[object]:
@@ -166,7 +166,7 @@ def arguments_of(job: Job, wanted: object) -> list[object]:
             source = job.tasks.get(index)
             is_data = source is None or source.is_data or not source.spec.name
             names.append("" if source is None or is_data else f"{source.spec.name[:60]}#{source.number}")
-        size = job.calls.sizes.get(task.index, len(task.spec.payload))
+        size = job.inputs.calls.sizes.get(task.index, len(task.spec.payload))
         payload = job.payload_of(task) if size <= ARGUMENTS_BYTES_MAX else b""
         rows.append([task.index, task.number, task.spec.kind, payload, size, names])
     return rows

@@ -53,6 +53,22 @@ class _Replay:
 
 
 @final
+class _Told:
+    """What the watchers of a job were told last.
+
+    Attributes:
+        gist: its state, whether it had begun, and the reason.
+        left_out_count: how many rows about nodes that are left out.
+        progress_at: when they may be sent an update that has nothing new but counts.
+    """
+
+    def __init__(self) -> None:
+        self.gist = ("", 0, "")
+        self.left_out_count = 0
+        self.progress_at = -math.inf
+
+
+@final
 class Watches:
     """Who watches which job, and what they have not been told.
 
@@ -75,6 +91,7 @@ class Watches:
         self._is_end_awaited: Final = is_end_awaited
         self._watchers: dict[JobId, dict[NodeId, bool]] = {}
         self._owed: dict[JobId, dict[NodeId, bool]] = {}
+        self._told_last: Final[dict[JobId, _Told]] = {}
         self._output: Final = AllOutput(output_bytes_max, all_output_bytes_max)
         self._effects: list[Effect] = []
         self.replays: Final[dict[tuple[JobId, NodeId], _Replay]] = {}
@@ -132,11 +149,11 @@ class Watches:
 
         Its record is unread or still arriving, or an earlier leader's verdict is being replicated.
         """
-        if job.is_loading:
+        if job.pause.is_loading:
             return True
-        if job.verdict:
-            return job.is_withheld and (job.is_reloaded or not job.parts_added)
-        return not job.parts_added or self._is_end_awaited(job.job)
+        if job.end.verdict:
+            return job.end.is_withheld and (job.end.is_reloaded or not job.parts.added)
+        return not job.parts.added or self._is_end_awaited(job.job)
 
     def unwatch(self, job: JobId, node: NodeId) -> None:
         """Stop telling a node."""
@@ -159,6 +176,11 @@ class Watches:
         """Forget a job."""
         self._watchers.pop(job, None)
         self._owed.pop(job, None)
+        self.note_archived(job)
+
+    def note_archived(self, job: JobId) -> None:
+        """Forget all of a job but who watches it."""
+        self._told_last.pop(job, None)
         self.drop_output(job)
 
     def drop_output(self, job: JobId) -> None:
@@ -194,7 +216,9 @@ class Watches:
             cursor.used_bytes += data_bytes(known)
         if cursor.has_more:
             self.replays[(job.job, node)] = replay
-        self._tell(job, [node], _certain(job, completions), is_first, 0 if is_first else len(job.left_out))
+        self._tell(
+            job, [node], _certain(job, completions), is_first, 0 if is_first else len(job.left_out.rows)
+        )
 
     def tell_forgotten(self, job: JobId, verdict: str, node: NodeId, why: str = EXPIRED) -> None:
         """Send that a job has ended long ago, and why its results are gone."""
@@ -212,7 +236,8 @@ class Watches:
 
     def has_told_end(self, job: Job) -> bool:
         """Return whether all watchers were sent the end of a job; it may be decided, but withheld."""
-        return job.verdict != "" and job.told_gist[0] == job.verdict and not self._owed.get(job.job)
+        told = self._told_last.get(job.job)
+        return told is not None and told.gist[0] == job.end.verdict and not self._owed.get(job.job)
 
     def tell_news(self, job: Job, now: float, having: list[NodeId] | None = None) -> float:
         """Send what changed since the last time to all watchers who have been sent the whole before.
@@ -223,20 +248,30 @@ class Watches:
             When to call this again for counts that were held back; infinity when there are none.
         """
         if self._is_uncertain(job):
-            if job.updates:  # they may be a whole record's: a replay sends them in slices
+            if job.outbox.updates:  # they may be a whole record's: a replay sends them in slices
                 self.owe(job.job, self.watchers(job.job))
-                job.updates = []
+                job.outbox.drop_updates()
             return math.inf
-        gist = (job.state(), min(job.parts_added, 1), job.told_reason(), len(job.left_out))
-        if job.running and not job.updates and gist == job.told_gist:
-            if now < job.progress_at:
-                return job.progress_at
-            job.progress_at = max(job.progress_at, now - PROGRESS_BURST_S) + PROGRESS_PAUSE_S
-        known, job.told_gist = job.told_gist[3], gist
+        told = self._told_last.get(job.job)
+        if told is None:
+            told = self._told_last[job.job] = _Told()
+        gist = (job.end.state(), min(job.parts.added, 1), job.told_reason())
+        known = told.left_out_count
+        is_same = gist == told.gist and known == len(job.left_out.rows)
+        if job.counters.running and not job.outbox.updates and is_same:
+            if now < told.progress_at:
+                return told.progress_at
+            told.progress_at = max(told.progress_at, now - PROGRESS_BURST_S) + PROGRESS_PAUSE_S
+        told.gist = gist
+        told.left_out_count = len(job.left_out.rows)
         watchers = self._told(job.job)
-        updates = _certain(job, _with_untold(job)) if job.calls.sizes or job.untold else job.updates
-        job.updates = []
-        job.changed = False
+        updates = (
+            _certain(job, _with_untold(job))
+            if job.inputs.calls.sizes or job.inputs.untold
+            else job.outbox.updates
+        )
+        job.outbox.updates = []
+        job.outbox.has_changed = False
         if having:
             bare = [without_data(completion) for completion in updates]
             self._tell(job, [node for node in watchers if node in having], bare, False, known, True)
@@ -266,15 +301,19 @@ class Watches:
             is_last = number == len(batches) - 1
             counts = job.counts()
             for node in nodes:
-                state, reason = job.state(), job.told_reason()
+                state, reason = job.end.state(), job.told_reason()
                 if state != "running" and (not is_last or (job.job, node) in self.replays):
                     state, reason = "running", sending_reason(state)
-                body: list[object] = [job.job, state, job.parts_added, counts, batch, reason]
+                body: list[object] = [job.job, state, job.parts.added, counts, batch, reason]
                 body.extend(
-                    [is_whole, job.attempts, [self._said, number, True] if is_bare else [self._said, number]]
+                    [
+                        is_whole,
+                        job.counters.attempts,
+                        [self._said, number, True] if is_bare else [self._said, number],
+                    ]
                 )
-                if number == 0 and len(job.left_out) > known:
-                    body.append(list(job.left_out.values())[known:])
+                if number == 0 and len(job.left_out.rows) > known:
+                    body.append(list(job.left_out.rows.values())[known:])
                 self._effects.append(Message(node, JOB_UPDATE, body))
             is_whole = False
 
@@ -312,7 +351,7 @@ class Watches:
 
     def wait_for_client(self, job: Job) -> str:
         """Return what a running task of a job waits for from its client, "" if none does."""
-        log = None if job.verdict else self._output.of(job.job)
+        log = None if job.end.verdict else self._output.of(job.job)
         for index in [] if log is None else log.tasks_with_progress():
             text = _progress_of(self.progress(job.job, index))[1]
             task = job.tasks.get(index) if text.startswith(WAITS_FOR) else None
@@ -348,25 +387,25 @@ class Watches:
 def has_sizable_results(job: Job) -> bool:
     """Return whether it pays not to send a job's news of results to a node that has them in its record."""
     size = 0
-    for completion in job.updates:
+    for completion in job.outbox.updates:
         size += data_bytes(completion)
-    return SIZABLE_BYTES * max(len(job.updates), 1) <= size <= DATA_BYTES_MAX
+    return SIZABLE_BYTES * max(len(job.outbox.updates), 1) <= size <= DATA_BYTES_MAX
 
 
 def _with_untold(job: Job) -> list[Completion]:
     """Return the news of a job behind the successes that were held back and still stand."""
-    untold, job.untold = job.untold, {}
+    untold, job.inputs.untold = job.inputs.untold, {}
     known = [completion_of(task) for task in job.tasks.read([one for one in untold if one in job.tasks])]
-    return [one for one in known if one is not None] + job.updates
+    return [one for one in known if one is not None] + job.outbox.updates
 
 
 def _certain(job: Job, completions: list[Completion]) -> list[Completion]:
     """Hold back stubs and what was built on them: unless the client has such a result, it is made anew."""
-    if not job.calls.sizes or not completions:
+    if not job.inputs.calls.sizes or not completions:
         return completions
-    job.stubs = {index: True for index in job.stubs if _is_missing(job.tasks.get(index))}
+    job.inputs.stubs = {index: True for index in job.inputs.stubs if _is_missing(job.tasks.get(index))}
     doubtful: dict[int, bool] = {}
-    stack = [] if job.verdict else list(job.stubs)
+    stack = [] if job.end.verdict else list(job.inputs.stubs)
     while stack:
         for task in job.tasks.read([stack.pop()]):
             stack.extend([index for index in task.dependents if index not in doubtful])
@@ -374,7 +413,7 @@ def _certain(job: Job, completions: list[Completion]) -> list[Completion]:
     certain: list[Completion] = []
     for completion in completions:
         if completion.task in doubtful and completion.failure is None:
-            job.untold[completion.task] = True
+            job.inputs.untold[completion.task] = True
         elif not is_stub(completion.outputs):
             certain.append(completion)
     return certain
@@ -397,7 +436,7 @@ def completion_of(task: Task) -> Completion | None:
 
 def shown_state(job: Job) -> str:
     """Return what people see of a job: its clients are told that one that is suspended is running."""
-    return "suspended" if job.is_suspended and not job.verdict else job.state()
+    return "suspended" if job.pause.is_suspended and not job.end.verdict else job.end.state()
 
 
 def summary_of(job: Job, now: float) -> dict[str, object]:
@@ -407,27 +446,27 @@ def summary_of(job: Job, now: float) -> dict[str, object]:
     then or when it ended.
     """
     total, done, failed, running = job.counts()
-    end = job.ended_at if job.verdict else now
-    is_timed = job.started_at >= 0 and (not job.is_reloaded or end > job.started_at)
+    end = job.end.at if job.end.verdict else now
+    is_timed = job.started_at >= 0 and (not job.end.is_reloaded or end > job.started_at)
     row: dict[str, object] = {
         "job": short(job.job),
-        "name": job.name,
+        "name": job.meta.name,
         "state": shown_state(job),
         "tasks": {"total": total, "done": done, "failed": failed, "running": running},
-        "submitter": job.submitter,
+        "submitter": job.meta.submitter,
         "wall_s": round(end - job.started_at, 3) if is_timed else None,
-        "attempts": job.attempts,
+        "attempts": job.counters.attempts,
         "reason": job.told_reason(),
-        "duplicates": job.duplicates,
-        "unsure": job.unsure,
+        "duplicates": job.counters.duplicates,
+        "unsure": job.counters.unsure,
     }
-    done, total = job.items
+    done, total = job.client.items
     if done >= 0:
         counts: dict[str, object] = {"total": total, "done": done, "failed": 0, "running": running}
         if total < 0:
             counts.update({"total": done + running, "is_total_unknown": True})
         row["chunks"], row["tasks"] = row["tasks"], counts
-        if job.verdict and done == total:  # what was cancelled was no longer needed
+        if job.end.verdict and done == total:  # what was cancelled was no longer needed
             row["state"], row["reason"] = "done", ""
     return row
 
@@ -486,7 +525,7 @@ def details_of(
         }
         if task.index in job.history.reused:
             row["is_reused"] = True
-        if FAN_OUTS in job.meta and (fan_out := fan_out_of(task.spec.name, job.meta)):
+        if FAN_OUTS in job.meta.raw and (fan_out := fan_out_of(task.spec.name, job.meta.raw)):
             row["fan_out"] = fan_out
         if task.is_settled:
             row["checkpointed"] = True
@@ -503,7 +542,7 @@ def details_of(
             row["error_line"] = task.failure.summary() or error
         rows.append(row)
     details["tasks_detail"] = rows
-    details["records"] = [names.get(node, short(node)) for node in job.records]
+    details["records"] = [names.get(node, short(node)) for node in job.replicas.holdings]
     return details
 
 
@@ -514,7 +553,7 @@ def _first_named(job: Job, named: str, first: int) -> int:
     if digits.isdecimal() and len(digits) < 12:
         # The index of a task exceeds its number by the data before it.
         lowest = int(digits)
-        if first <= lowest + (job.task_count - job.work_count if "#" in named else 0):
+        if first <= lowest + (job.counters.tasks - job.counters.work if "#" in named else 0):
             found = min(found, max(first, lowest))
     return found
 

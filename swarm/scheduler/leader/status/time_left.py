@@ -22,8 +22,6 @@ from swarm.scheduler.leader.status.job_rows import is_script
 from swarm.scheduler.placement.node_deaths import begun_on
 from swarm.scheduler.workers import Worker
 from swarm.wire.facts import REUSED
-from swarm.wire.messages import AUXILIARY
-from swarm.wire.processes import META_KEY
 from swarm.wire.progress import UNKNOWN_S, Stage
 
 FRESH_S: Final = 0.4
@@ -61,7 +59,7 @@ class _Slots:
                     self.ran_s[task.index] = max(0.0, now - began_at) * worker.speed
                     used.append((_cores_of(task), worker.speed))
         # While ready tasks wait, the job has all that tags, memory and other jobs leave to it.
-        shares = used if job.ready_count else offered
+        shares = used if job.counters.ready else offered
         self.cores: Final[float] = sum([cores for cores, _ in shares], 0.0)
         power = sum([cores * speed for cores, speed in shares], 0.0)
         self.speed: Final[float] = power / self.cores if self.cores else 0.0
@@ -87,21 +85,21 @@ def is_working(worker: Worker) -> bool:
 def outlook_of(job: Job, workers: dict[NodeId, Worker], now: float) -> Outlook:
     """Return the stages and the time left of a job, which are worked out again when they are too old."""
     outlook = job.outlook
-    has_just_ended = job.verdict != "" and outlook.fresh_until < math.inf
-    if now < outlook.fresh_until and not has_just_ended and job.items[0] < 0:
+    has_just_ended = job.end.verdict != "" and outlook.fresh_until < math.inf
+    if now < outlook.fresh_until and not has_just_ended and job.client.items[0] < 0:
         return outlook
     outlook.left_s = UNKNOWN_S
     outlook.is_lower_bound = False
-    if job.tasks.packed_count or len(job.tasks) < job.task_count or job.items[0] >= 0:
+    if job.tasks.packed_count or len(job.tasks) < job.counters.tasks or job.client.items[0] >= 0:
         outlook.stages = [_whole_job(job)]
         outlook.left_s = _left_by_pace_s(outlook.stages[0], job, now)
     else:
         tasks = job.tasks.unpacked()
         outlook.fresh_until = now + FRESH_S + FRESH_TASK_S * len(tasks)
         _count_stages(outlook, tasks)
-        if job.running and not job.verdict:
+        if job.counters.running and not job.end.verdict:
             _estimate(job, tasks, workers, now)
-    if job.verdict and not job.is_loading:
+    if job.end.verdict and not job.pause.is_loading:
         outlook.fresh_until = math.inf
         outlook.stage_names = {}
     return outlook
@@ -111,9 +109,9 @@ def children_of(jobs: dict[JobId, Job]) -> dict[JobId, list[Job]]:
     """Return the work that the tasks of each job have submitted, without that of replaced attempts."""
     children: dict[JobId, list[Job]] = {}
     for job in jobs.values():
-        is_work = job.meta.get(AUXILIARY) is not True and META_KEY not in job.meta
-        if job.script and is_work and not job.is_abandoned and not job.is_loading:
-            children.setdefault(job.script, []).append(job)
+        is_work = not job.meta.is_auxiliary and not job.meta.is_process
+        if job.meta.script and is_work and not job.client.is_abandoned and not job.pause.is_loading:
+            children.setdefault(job.meta.script, []).append(job)
     return children
 
 
@@ -132,11 +130,11 @@ def whole_outlook(
             name = stage.name if stage.name in stages or len(stages) < STAGES_MAX else OTHERS
             stages.setdefault(name, Stage(name)).add(stage)
         whole.left_s = max(whole.left_s, outlook.left_s)
-        is_open = not member.verdict and not all([stage.is_finished() for stage in outlook.stages])
+        is_open = not member.end.verdict and not all([stage.is_finished() for stage in outlook.stages])
         whole.is_lower_bound |= outlook.is_lower_bound or (is_open and outlook.left_s < 0)
-    if job.pool_calls[1] >= 0:
+    if job.client.pool_calls[1] >= 0:
         calls = stages["calls"] = Stage("calls")
-        calls.done, calls.total = job.pool_calls
+        calls.done, calls.total = job.client.pool_calls
         whole.left_s = max(whole.left_s, _left_by_pace_s(calls, job, now))
     whole.stages = list(stages.values())
     whole.left_s = float(math.ceil(whole.left_s))
@@ -152,17 +150,19 @@ def _left_by_pace_s(counts: Stage, job: Job, now: float) -> float:
     ended = counts.done + counts.failed - len(job.history.reused)
     since = max(job.started_at, job.history.first_end_at)
     is_started = ended >= max(1.0, PACE_SHARE_MIN * (ended + left)) and now - since >= PACE_MIN_S
-    is_timed = job.started_at >= 0 and not job.verdict and not job.is_suspended and not job.stall
+    is_timed = (
+        job.started_at >= 0 and not job.end.verdict and not job.pause.is_suspended and not job.pause.reason
+    )
     if not is_started or not is_timed or left <= 0:
         return UNKNOWN_S
     return (now - since) * left / ended
 
 
 def _whole_job(job: Job) -> Stage:
-    stage = Stage(job.name)
+    stage = Stage(job.meta.name)
     stage.total, stage.done, stage.failed, stage.running = job.counts()
-    if job.items[0] >= 0:  # its tasks stand for several items each
-        stage.done, stage.total = job.items
+    if job.client.items[0] >= 0:  # its tasks stand for several items each
+        stage.done, stage.total = job.client.items
         stage.failed = 0
         stage.total = max(stage.total, stage.done)
     return stage

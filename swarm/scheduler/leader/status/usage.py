@@ -19,13 +19,10 @@ from swarm.core.ids import JobId, NodeId, name_of
 from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.estimates import family_of
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
 from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import GROUP_TAG, TaskOptions
-from swarm.wire.messages import AUXILIARY
-from swarm.wire.processes import META_KEY
 from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
 
 NODES_NAMED_MAX: Final = 5
@@ -45,11 +42,11 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
     started = _descendants(job, jobs) if is_script else []
     seconds: dict[NodeId, float] = {}
     # The jobs of early pools expire. An actor waits for calls, and the caller of nested tasks for those.
-    is_timed = sum([max(one.items[0], 0) for one in started]) >= job.pool_calls[0]
+    is_timed = sum([max(one.client.items[0], 0) for one in started]) >= job.client.pool_calls[0]
     for one in started or [job]:
         for node, run_s in one.history.run_s.items():
             seconds[node] = seconds.get(node, 0.0) + run_s
-        has_waited = META_KEY in one.meta or (one is not job and one.caller is not None)
+        has_waited = one.meta.is_process or (one is not job and one.meta.caller is not None)
         is_timed = is_timed and not has_waited and one.history.count() >= one.counts()[1]
     why = ""
     if len(seconds) == 1 and is_timed:
@@ -66,14 +63,19 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
 
 
 def _of_review(job: Job, dispatcher: Dispatcher) -> dict[str, object]:
-    if job.review is None:
+    if job.quorums.review is None:
         return {}
-    named = [key[0] for key in job.left_out]
+    named = [key[0] for key in job.left_out.rows]
     rows = [
-        [_name(node, dispatcher), *one] for node, one in job.review.contradicted.items() if node not in named
+        [_name(node, dispatcher), *one]
+        for node, one in job.quorums.review.contradicted.items()
+        if node not in named
     ]
-    fields: dict[str, object] = {"builds": job.review.mixed_programs(), "discarded": rows[:NODES_NAMED_MAX]}
-    fields["unchecked"] = list(job.review.unchecked) if job.review.unchecked[0] else []
+    fields: dict[str, object] = {
+        "builds": job.quorums.review.mixed_programs(),
+        "discarded": rows[:NODES_NAMED_MAX],
+    }
+    fields["unchecked"] = list(job.quorums.review.unchecked) if job.quorums.review.unchecked[0] else []
     return {key: value for key, value in fields.items() if value}
 
 
@@ -88,11 +90,11 @@ def _gain(
     nodes = sorted([node for node in work if work[node]], key=lambda node: -work[node])
     shares = [[_name(node, dispatcher), round(work[node] / total, 4)] for node in nodes[:NODES_NAMED_MAX]]
     present = [dispatcher.workers[node] for node in nodes if node in dispatcher.workers]
-    kinds = [options for one in jobs for options in one.classes]
-    for worker in sorted(present, key=lambda one: one.node not in job.home):
+    kinds = [options for one in jobs for options in one.classes.by_options]
+    for worker in sorted(present, key=lambda one: one.node not in job.client.home):
         if not any(map(worker.why_unfit, kinds)):
             at_once = max(worker.slots // max([1.0, *[whole_cores(one.cpus) for one in kinds]]), 1.0)
-            at_once = min(at_once, max(sum([one.work_count for one in jobs]), 1))
+            at_once = min(at_once, max(sum([one.counters.work for one in jobs]), 1))
             scale = total / work[worker.node] / at_once
             return {"shares": shares, **_alone(job, worker.node, seconds[worker.node], scale, dispatcher)}
     return {"shares": shares}
@@ -100,16 +102,17 @@ def _gain(
 
 def _alone(job: Job, node: NodeId, run_s: float, scale: float, dispatcher: Dispatcher) -> dict[str, object]:
     """Return the time of a job on one node. Swarm's own work there is left out, if all runs measured it."""
-    times = job.review.command_times.get(node) if job.review is not None and job.verdict else None
+    review = job.quorums.review
+    times = review.command_times.get(node) if review is not None and job.end.verdict else None
     if times is None or times[2] < job.history.run_counts.get(node, 0):
         return {"alone": [_name(node, dispatcher), round(run_s * scale, 3)]}
     cpu_s, waited_s, count = times
     commands = Commands(scale, run_s, cpu_s, min(waited_s, run_s))
-    own_s = count * TASK_CPU_S + (_moved_bytes(job) / BYTES_PER_CPU_S if node in job.home else 0.0)
+    own_s = count * TASK_CPU_S + (_moved_bytes(job) / BYTES_PER_CPU_S if node in job.client.home else 0.0)
     fields: dict[str, object] = {
         "alone": [_name(node, dispatcher), round(commands.alone_s(cpu_s + own_s), 3)]
     }
-    if node in job.home:
+    if node in job.client.home:
         fields["commands"] = [round(value, 6) for value in commands]
     return fields
 
@@ -128,7 +131,7 @@ def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:
     work = {node: history.run_s[node] for node in history.run_counts}
     for worker in [dispatcher.workers[node] for node in work if node in dispatcher.workers]:
         work[worker.node] *= worker.speed if times is None else times.speed(worker, dispatcher.now)
-    if work and (job.is_map() or len(set(map(family_of, history.names))) == 1):
+    if work and (job.meta.is_map or len(set(map(family_of, history.names))) == 1):
         busiest = max(work, key=history.run_counts.__getitem__)
         each = work[busiest] / history.run_counts[busiest]
         for node, count in history.run_counts.items():
@@ -139,7 +142,7 @@ def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:
 def _descendants(job: Job, jobs: dict[JobId, Job]) -> list[Job]:
     family = {job.job: job}
     for one in jobs.values():
-        if parent_of(one.meta) in family and one.counts()[0]:
+        if one.meta.script in family and one.counts()[0]:
             family[one.job] = one
     return list(family.values())[1:]
 
@@ -162,12 +165,12 @@ def _why_one_node(jobs: list[Job], used: NodeId, is_lone_script: bool, dispatche
 
 
 def _why_left_out(jobs: list[Job], worker: Worker) -> str:
-    for job in [job for job in jobs if job.meta.get(AUXILIARY) is not True]:  # swarm aims those at nodes
-        for options in job.classes:
+    for job in [job for job in jobs if not job.meta.is_auxiliary]:  # swarm aims those at nodes
+        for options in job.classes.by_options:
             is_run = options != _OF_DATA and _OF_LEADER.isdisjoint(options.tags)
             if is_run and (why := worker.why_unfit(options)):
                 return why
-        for key, row in job.left_out.items():
+        for key, row in job.left_out.rows.items():
             if key[0] == worker.node:
                 return str(row[1]).partition("\n")[0].partition("; ")[0]  # its cure was told before
     if not worker.has_reported:

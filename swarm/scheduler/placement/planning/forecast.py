@@ -9,7 +9,7 @@ from swarm.scheduler.jobs.estimates import Estimates, Mean
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Worker
-from swarm.wire.job_part import AVOID, TaskOptions
+from swarm.wire.job_part import TaskOptions
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller object is not worth an order to fetch it ahead."""
@@ -114,14 +114,14 @@ def can_be_planned(job: Job, task: Task, now: float, knows_programs: bool = Fals
     if not options.cpus or options.resources or options.is_process or task.is_unplanned:
         return False
     hints = task.spec.hints
-    misses_program = job.misses_program and not knows_programs
-    if job.has_validation or misses_program or (hints is not None and (hints.reads or hints.prefer)):
+    misses_program = job.left_out.misses_program and not knows_programs
+    if job.classes.has_validation or misses_program or (hints is not None and (hints.reads or hints.prefer)):
         return False  # a plan knows one run of each, and no programs, files or preferences
     if task.failed_on is not None or task.avoided is not None or task.failed_builds is not None:
         return False
     if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:
         return False
-    return job.caller is None and AVOID not in job.meta and not job.is_held_back(task.index)
+    return job.meta.caller is None and job.meta.avoided is None and not job.is_held_back(task.index)
 
 
 def width_of(options: TaskOptions, worker: Worker) -> float:

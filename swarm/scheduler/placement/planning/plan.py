@@ -174,7 +174,7 @@ class Plan:
         if not step.is_held:
             step.is_held = step.lane.has_news = True
             self.held[task.index] = step
-            self.job.planned_kinds[task.klass] = True
+            self.job.ready.planned[task.klass] = True
             lacking = 0
             for need in step.needs:
                 lacking += need.size_bytes if need.is_lacking() else 0
@@ -192,13 +192,13 @@ class Plan:
         if self.held.pop(step.task.index, None) is not None:
             self._let_go(step.task)
             if not self.held:
-                self.job.planned_kinds = {}
+                self.job.ready.planned.clear()
 
     def drop(self) -> None:
         """Put all held tasks back into their heaps; the plan is not to be used afterwards."""
         for step in self.held.values():
             self._let_go(step.task)
-        self.job.planned_kinds = {}
+        self.job.ready.planned.clear()
         # A daemon's collector would leave these cycles in memory for long.
         for step in self.steps.values():
             step.needs.clear()
@@ -209,7 +209,7 @@ class Plan:
     def _let_go(self, task: Task) -> None:
         if task.state == READY and self.job.tasks.get(task.index) is task:
             task.why = 0
-            self.job.push_back(task)
+            self.job.ready.push(task)
 
     def note_done(self, task: Task, now: float) -> None:
         """Take that a task has ended."""

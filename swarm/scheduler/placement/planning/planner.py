@@ -127,7 +127,7 @@ class Planner:
         course = self._planned.get(job.job)
         if course is not None and course.plan is not None and (step := course.plan.steps.get(task.index)):
             course.plan.close(step)
-            course.credit += CREDIT_PER_TASK + CREDIT_PER_JOB / max(job.work_count, 1)
+            course.credit += CREDIT_PER_TASK + CREDIT_PER_JOB / max(job.counters.work, 1)
 
     def note_run(self, job: Job, task: Task, duration_s: float) -> None:
         """Take how long a task took, at speed 1, before the estimates learn from it."""
@@ -166,7 +166,7 @@ class Planner:
         self._workers, self._listed, self._usable, self._waiting_jobs = workers, listed, -1, 0
         self.wake_at = math.inf
         for job in jobs:
-            if job.ready_count and not job.is_suspended and not job.verdict:
+            if job.counters.ready and not job.pause.is_suspended and not job.end.verdict:
                 self._waiting_jobs += 1
         if self.transfers.due_at <= now:
             self.transfers.expire(now)
@@ -200,7 +200,7 @@ class Planner:
     def wants(self, course: Course, task: Task, now: float) -> bool:
         """Return whether a READY task that is in no plan should wait for one."""
         forecast = course.forecast
-        if not (task.spec.inputs or task.dependents) and course.job.ready_count > WHOLE_MAX:
+        if not (task.spec.inputs or task.dependents) and course.job.counters.ready > WHOLE_MAX:
             return False
         if self._count_usable() < 2:
             return False
@@ -298,7 +298,7 @@ class Planner:
         wake_at = self.wake_at
         for course in self._planned.values():
             plan = course.plan
-            if plan is not None and not course.job.is_suspended:
+            if plan is not None and not course.job.pause.is_suspended:
                 self.fetcher.fetch(plan, now)
                 if plan.has_data:
                     self.fetcher.try_link(plan, now)
@@ -322,12 +322,12 @@ class Planner:
     def _revise(self, course: Course, now: float) -> None:
         """Drop a plan that is of no use any more, or replace one that is out of date."""
         plan, job = course.plan, course.job
-        if job.verdict:
+        if job.end.verdict:
             self.forget_job(job.job, now)
         elif (
             plan is None
             or not plan.steps
-            or job.is_suspended
+            or job.pause.is_suspended
             or (not plan.has_data and self._is_contended(job))
         ):
             self._drop(course)
@@ -362,7 +362,7 @@ class Planner:
         self._can_afford(course, 0, now)
         course.effort = effort_of(model)
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
-        if course.job.work_count > WHOLE_MAX:
+        if course.job.counters.work > WHOLE_MAX:
             allowed = min(allowed, LARGE_JOB_SCHEDULES * course.effort)
         course.plan = Plan(course.job, survey, course.search.run(model, allowed), now)
         model.discard()
@@ -415,18 +415,23 @@ class Planner:
     def _is_contended(self, job: Job) -> bool:
         """Return whether every core should be busy, or tasks should start in the order of their heaps."""
         self._count_usable()
-        if job.due_roots and job.has_all_parts():
+        if job.expansion.due_roots and job.parts.has_all():
             return True  # a wide fan-out has only its first items yet
-        if self._are_alike and len(job.tasks) - job.done > WHOLE_MAX:
+        if self._are_alike and len(job.tasks) - job.counters.done > WHOLE_MAX:
             return True  # any core is as good as another, and the end is far
-        return self._waiting_jobs > 1 or job.ready_count > WHOLE_MAX or job.is_in_order or self._has_probe
+        return (
+            self._waiting_jobs > 1
+            or job.counters.ready > WHOLE_MAX
+            or job.meta.is_in_order
+            or self._has_probe
+        )
 
     def _is_long(self, job: Job, task: Task) -> bool:
         """Return whether a measured task is long, or would keep a slow node much longer than a fast one."""
         task_s = self._estimates.task_s(task)
         if task_s >= LONG_S:
             return True
-        return task_s * self._lag >= LAG_S and not job.has_commands() and job.payload_of(task)[:1] != MARK
+        return task_s * self._lag >= LAG_S and not job.meta.has_commands and job.payload_of(task)[:1] != MARK
 
     def _has_data(self, forecast: Forecast, task: Task) -> bool:
         """Return whether a task has a large input that some node lacks, or a large output that is needed."""

@@ -83,7 +83,8 @@ class Survey:
         self._met: Final[dict[int, int]] = {}
         self._frontier: Final[list[tuple[float, int, int]]] = []
         job = self._job
-        left = len(job.tasks) - job.done - job.failed - job.cancelled - job.running
+        counters = job.counters
+        left = len(job.tasks) - counters.done - counters.failed - counters.cancelled - counters.running
         self._limit: Final = WHOLE_MAX if left <= WHOLE_MAX else HORIZON
         self.model.is_whole = left <= WHOLE_MAX
         self.model.is_shared = transfers.links.is_shared()
@@ -174,7 +175,7 @@ class Survey:
                 refused.append(task)
         for task in refused:
             self.taken.pop(task.index, None)
-            job.push_back(task)
+            job.ready.push(task)
         for work in model.works:
             task = self.tasks[work.number]
             if len(work.children) < task.consumers_left:
@@ -183,10 +184,10 @@ class Survey:
 
     def _take_ready(self, refused: list[Task]) -> None:
         job = self._job
-        for klass in range(len(job.ready)):
+        for klass in range(len(job.ready.heaps)):
             priority = math.inf  # the other inputs of a chain are urged, and come right behind the first
             for place in range(self._limit):
-                task = job.pop_ready(klass)
+                task = job.ready.pop(job.tasks, klass)
                 if task is None:
                     break
                 if task.index in self.taken:
@@ -273,7 +274,7 @@ class Survey:
             if origin is None:
                 return None
             uses = 1
-            if self._job.is_session and source.spec.output_count == 1:
+            if self._job.meta.is_session and source.spec.output_count == 1:
                 # More tasks may come: it is taken to serve as many again as it has served.
                 uses = max(len(source.dependents) - source.consumers_left, 1)
             item = Item(size_bytes, origin, self.ends_s.get(index, 0.0), uses)

@@ -240,9 +240,10 @@ def test_the_leader_keeps_the_latest_runs_and_counts_forgotten_tasks():
     env.done(*env.take_given())
     job = env.job()
     job.history.note_forgotten(job.tasks[0])
-    job.tasks, job.done, job.forgotten = TaskTable([job.tasks[1]]), 1, (1, 0, 1)
+    job.tasks, job.counters.done, job.checkpoints.forgotten = TaskTable([job.tasks[1]]), 1, (1, 0, 1)
     assert [(group.name, group.done) for group in JobModel(JOB).refresh(caller(env)).groups] == [("t", 2)]
-    job.tasks, job.done, job.forgotten = TaskTable([]), 0, (2, 0, 2)  # as a new leader finds it
+    # As a new leader finds it:
+    job.tasks, job.counters.done, job.checkpoints.forgotten = TaskTable([]), 0, (2, 0, 2)
     groups = JobModel(JOB).refresh(caller(env)).groups
     assert [(group.name, group.done) for group in groups] == [("t", 1), ("(earlier tasks)", 1)]
 

@@ -29,7 +29,7 @@ def session(*tasks, done=(), large=(), text=""):
 
 
 def proposed(job, config=NOT_COPYING):
-    return part(first=job.task_count, checkpoint=propose(job, job.checkpoint_part, config)["checkpoint"])
+    return part(first=job.counters.tasks, checkpoint=propose(job, job.checkpoints.part, config)["checkpoint"])
 
 
 def members(spans):
@@ -74,7 +74,7 @@ def test_what_stays(case):
     assert take(newcomer, 0, first) == bool(still_open)
     for job in (build.job, newcomer):
         assert {one.index: one.number for one in job.tasks.values()} == numbers
-        assert (job.name, job.parts_added, job.counts()[0]) == ("long", 2, counts[0])
+        assert (job.meta.name, job.parts.added, job.counts()[0]) == ("long", 2, counts[0])
 
 
 def test_the_checkpoint_outranks_another_leaders_winner():

@@ -111,7 +111,7 @@ def test_hints_travel_with_the_task_and_make_no_new_kind():
     assert len({digest_of_task(task) for task in part.tasks}) == 1
     job = Job(bytes(16), 0, 0.0)
     job.add_part(0, part, Estimates(0.05, 0.0))
-    assert len(job.classes) == 1
+    assert len(job.classes.by_options) == 1
 
 
 @pytest.mark.parametrize("name", ["expected_s", "expected_bytes"])

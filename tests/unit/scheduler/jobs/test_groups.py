@@ -72,7 +72,7 @@ def test_a_failed_member_fails_the_readers_and_the_group_is_not_counted():
     env.fail(maps[0])
     env.done(*maps[1:])
     assert env.job().counts() == [2 * SIZE, SIZE - 1, SIZE + 1, 0]
-    assert env.job().verdict == "failed"
+    assert env.job().end.verdict == "failed"
 
 
 def test_groups_do_not_nest():
@@ -93,7 +93,7 @@ class CountingEnv(MeteredEnv):
 
     def pump(self):
         super().pump()
-        self.added.append(sum([job.size() for job in self.core.jobs.values()]) - sum(self.added))
+        self.added.append(sum([job.counters.size() for job in self.core.jobs.values()]) - sum(self.added))
         if self.described and self.described[-1]:
             self.unpacked = max(self.unpacked, len(self.job().tasks) - self.job().tasks.packed_count)
         self.described.append(sum([len(group.members) for group in described(self, None)]))
@@ -112,7 +112,7 @@ def test_no_step_handles_more_than_a_slice_of_the_inputs_of_one_task(width, is_l
     for number, (start, end) in enumerate(zip(starts, [*starts[1:], len(tasks)], strict=True)):
         blob = JobPart(start, {}, tasks[start:end]).to_wire()
         env.submit(job_part_untrusted(blob), number=number, total=len(starts))
-    while not env.job().verdict:
+    while not env.job().end.verdict:
         env.done(*env.take_given(), is_large=is_large)
         env.wait(0.002)
     assert env.job().counts() == [width + 1, width + 1, 0, 0]

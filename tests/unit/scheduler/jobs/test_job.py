@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.jobs.job import VERDICT_DONE
+from swarm.scheduler.jobs.state.end import VERDICT_DONE
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import OTHERS_MAX
 from swarm.wire.facts import Completion, digest_of
@@ -62,7 +62,7 @@ def test_parts_join_in_their_order() -> None:
     build.job.add_part(1, part(task(0), first=1), build.estimates)
     build.check()
     assert [one.spec.inputs for one in build.job.tasks.values()] == [[], [0, 0], [1, 0]]
-    assert not build.job.parts_waiting
+    assert not build.job.parts.waiting
 
 
 def test_a_part_twice_is_taken_once() -> None:
@@ -75,7 +75,7 @@ def test_a_part_twice_is_taken_once() -> None:
 def test_a_part_that_starts_elsewhere_cancels_the_job() -> None:
     build = JobBuilder(part(task()), part(task(), first=5))
     assert build.states() == ["cancelled"]
-    assert build.job.reason == "part 1 starts at task 5, not 1"
+    assert build.job.end.reason == "part 1 starts at task 5, not 1"
     assert build.job.is_complete()
 
 
@@ -84,7 +84,7 @@ def test_an_input_that_an_earlier_part_does_not_make_cancels_the_job() -> None:
     wrong.inputs[1] = 7
     build = JobBuilder(part(task()), part(wrong, first=1))
     assert build.job.is_cancelled
-    assert "task 1 needs output 7 of task 0" in build.job.reason
+    assert "task 1 needs output 7 of task 0" in build.job.end.reason
 
 
 def test_meta_of_strange_types_is_ignored() -> None:
@@ -92,8 +92,8 @@ def test_meta_of_strange_types_is_ignored() -> None:
     for _ in range(2000):
         nested = [nested]
     build = JobBuilder(part(task(), name=nested, submitter=nested, priority="x", on_error=3, session="yes"))
-    assert (build.job.name, build.job.submitter, build.job.priority) == ("", "", 0)
-    assert not build.job.is_session
+    assert (build.job.meta.name, build.job.meta.submitter, build.job.meta.priority) == ("", "", 0)
+    assert not build.job.meta.is_session
     assert not build.job.fails_whole
 
 
@@ -101,7 +101,7 @@ def test_meta_is_that_of_the_first_part() -> None:
     build = JobBuilder(
         part(task(), name="first", priority=3), part(task(), first=1, name="second", priority=9)
     )
-    assert (build.job.name, build.job.priority, build.job.fails_whole) == ("first", 3, True)
+    assert (build.job.meta.name, build.job.meta.priority, build.job.fails_whole) == ("first", 3, True)
     assert JobBuilder(part(task(), session=True)).job.fails_whole is False
     assert JobBuilder(part(task(), session=True, on_error="fail")).job.fails_whole is True
 
@@ -110,11 +110,11 @@ def test_outputs_stay_until_all_parts_are_there_that_may_need_them() -> None:
     build = JobBuilder(part(task(), task(0)), total=2)
     build.finish(0)
     build.finish(1)
-    assert build.job.released == []
+    assert build.job.outbox.released == []
     build.job.add_part(1, part(task(0), task(1), first=2), build.estimates)
     assert build.states() == ["done", "done", "ready", "ready"]
     build.finish(2)
-    assert build.job.released == [0, 2]
+    assert build.job.outbox.released == [0, 2]
 
 
 def test_lost_outputs_that_a_part_to_come_may_need_are_made_again() -> None:
@@ -126,10 +126,10 @@ def test_lost_outputs_that_a_part_to_come_may_need_are_made_again() -> None:
 
 def test_a_late_part_of_a_session_may_use_what_is_done_or_released() -> None:
     build = JobBuilder(part(task(), task(0)), total=2)
-    build.job.is_session = True
+    build.job.read_meta({"session": True})
     build.finish(0, is_large=True)
     build.finish(1, is_large=True)
-    assert build.job.released == [0, 1]
+    assert build.job.outbox.released == [0, 1]
     give_up_outputs(build.job.tasks[0])
     build.job.add_part(1, part(task(0), task(1), first=2), build.estimates)
     build.check()
@@ -162,8 +162,8 @@ def test_equal_ranks_go_in_order_of_submission() -> None:
 def test_tasks_of_other_options_wait_in_heaps_of_their_own() -> None:
     wide = TaskOptions(cpus=2.0)
     build = JobBuilder(part(task(), task(options=wide), task(options=TaskOptions(cpus=2.0)), task()))
-    assert len(build.job.classes) == 2
-    first, second = build.job.pop_ready(0), build.job.pop_ready(1)
+    assert len(build.job.classes.by_options) == 2
+    first, second = build.job.ready.pop(build.job.tasks, 0), build.job.ready.pop(build.job.tasks, 1)
     assert first is not None
     assert first.index == 0
     assert second is not None
@@ -188,7 +188,7 @@ def test_tasks_that_each_ask_for_something_else_are_not_compared_with_each_other
     kinds = [TaskOptions(python=Version(f"3.{number}")) for number in range(count)]
     Version.compared = 0
     build = JobBuilder(part(*[task(options=kind) for kind in kinds]))
-    assert len(build.job.classes) == count
+    assert len(build.job.classes.by_options) == count
     assert Version.compared <= count
 
 
@@ -196,10 +196,10 @@ def test_stale_entries_of_the_heap_are_skipped() -> None:
     build = JobBuilder(bag(3))
     build.start(0)
     build.finish(1)
-    found = build.job.pop_ready(0)
+    found = build.job.ready.pop(build.job.tasks, 0)
     assert found is not None
     assert found.index == 2
-    assert build.job.pop_ready(0) is None
+    assert build.job.ready.pop(build.job.tasks, 0) is None
 
 
 # Running
@@ -212,7 +212,7 @@ def test_attempts_are_numbered_and_counted() -> None:
     build.check()
     assert build.states() == ["ready"]
     assert build.start(0, TWO) == 2
-    assert build.job.attempts == 2
+    assert build.job.counters.attempts == 2
     assert build.job.counts() == [1, 0, 0, 1]
 
 
@@ -235,10 +235,10 @@ def test_cores_in_use_return_to_zero() -> None:
     build = JobBuilder(bag(3, options=TaskOptions(cpus=0.5)))
     for index in range(3):
         build.start(index)
-    assert build.job.cpus_running == 1.5
+    assert build.job.counters.cpus_running == 1.5
     for index in range(3):
         build.finish(index)
-    assert build.job.cpus_running == 0
+    assert build.job.counters.cpus_running == 0
 
 
 # Success and P3
@@ -249,15 +249,15 @@ def test_success_makes_dependents_ready_and_is_news() -> None:
     build.start(0)
     assert build.finish(0)
     assert build.states() == ["done", "ready"]
-    assert [completion.task for completion in build.job.updates] == [0]
-    assert build.job.won == [0]
+    assert [completion.task for completion in build.job.outbox.updates] == [0]
+    assert build.job.outbox.won == [0]
     assert build.task(0).holders == {ONE: True}
 
 
 def test_results_that_nobody_keeps_are_no_news_for_watchers() -> None:
     build = JobBuilder(chain(2))
     build.finish(0)
-    assert build.job.updates == []
+    assert build.job.outbox.updates == []
 
 
 def test_a_success_of_other_inputs_does_not_count() -> None:
@@ -277,7 +277,7 @@ def test_an_early_success_counts_once_its_inputs_have_winners() -> None:
     build.check()
     build.finish(0)
     assert build.states() == ["done", "done"]
-    assert build.job.won == [0, 1]
+    assert build.job.outbox.won == [0, 1]
 
 
 def test_an_early_success_of_other_inputs_is_forgotten() -> None:
@@ -295,7 +295,7 @@ def test_an_early_success_counts_although_a_new_attempt_runs() -> None:
     build.start(1, is_ahead=True)
     build.finish(0)
     assert build.states() == ["done", "done"]
-    assert build.job.stopped == [(1, 1, ONE)]
+    assert build.job.outbox.stopped == [(1, 1, ONE)]
 
 
 def test_a_long_chain_told_backwards_needs_no_deep_stack() -> None:
@@ -313,7 +313,7 @@ def test_a_second_success_adds_a_holder() -> None:
     build.finish(0, is_large=True)
     assert build.finish(0, attempt=2, node=TWO, is_large=True)
     assert build.task(0).holders == {ONE: True, TWO: True}
-    assert build.job.duplicates == 1
+    assert build.job.counters.duplicates == 1
 
 
 def test_a_second_success_with_other_bytes_marks_the_task() -> None:
@@ -331,7 +331,7 @@ def test_a_task_that_is_made_anew_otherwise_is_marked_and_the_lost_digest_kept()
     build.finish(0, "second", attempt=2, is_large=True)
     assert build.task(0).is_unsure
     assert build.task(0).others == [(ONE, 1, [digest_of(b"first:0")])]
-    assert build.job.unsure == 1
+    assert build.job.counters.unsure == 1
 
 
 def test_a_task_that_is_made_anew_alike_is_not_marked() -> None:
@@ -365,7 +365,7 @@ def test_the_first_of_two_attempts_wins_and_the_other_is_stopped() -> None:
     build.start(0, ONE)
     build.job.adopt(build.task(0), 2, TWO, False)
     build.finish(0, attempt=2, node=TWO)
-    assert build.job.stopped == [(0, 1, ONE)]
+    assert build.job.outbox.stopped == [(0, 1, ONE)]
 
 
 def test_a_success_of_a_task_that_was_given_back_counts() -> None:
@@ -373,7 +373,7 @@ def test_a_success_of_a_task_that_was_given_back_counts() -> None:
     build.start(0)
     build.job.give_back(build.task(0), 1)
     assert build.finish(0)
-    assert build.job.ready_count == 0
+    assert build.job.counters.ready == 0
 
 
 def test_a_success_after_the_end_changes_nothing() -> None:
@@ -392,8 +392,8 @@ def test_a_failed_task_fails_the_whole_job() -> None:
     build.start(3)
     build.fail(0, "no such file")
     assert build.states() == ["failed", "cancelled", "done", "cancelled"]
-    assert build.job.reason == "task bad failed: no such file"
-    assert build.job.stopped == [(3, 1, ONE)]
+    assert build.job.end.reason == "task bad failed: no such file"
+    assert build.job.outbox.stopped == [(3, 1, ONE)]
     assert build.job.is_complete()
 
 
@@ -405,7 +405,7 @@ def test_a_session_goes_on_and_only_what_needs_the_failed_task_fails() -> None:
     assert failure is not None
     assert failure.kind == ERROR_DEPENDENCY
     assert failure.message == "not run: it needs bad, which failed"
-    assert [completion.task for completion in build.job.updates] == [0, 1, 2]
+    assert [completion.task for completion in build.job.outbox.updates] == [0, 1, 2]
 
 
 def test_a_late_task_that_needs_a_failed_one_fails_at_once() -> None:
@@ -428,7 +428,7 @@ def test_a_late_part_of_a_failed_job_is_cancelled() -> None:
 def test_a_late_part_of_an_ended_job_has_its_tasks_cancelled() -> None:
     build = JobBuilder(bag(1))
     build.finish(0)
-    build.job.verdict = VERDICT_DONE
+    build.job.end.verdict = VERDICT_DONE
     build.job.add_part(1, part(data(), task(0), first=1), build.estimates)
     build.check()
     assert build.states() == ["done", "done", "cancelled"]
@@ -451,8 +451,8 @@ def test_cancel_ends_everything_that_has_not_ended() -> None:
     build.job.cancel("cancelled")
     build.check()
     assert build.states() == ["done", "cancelled", "cancelled"]
-    assert build.job.stopped == [(1, 1, ONE)]
-    assert build.job.ready_count == 0
+    assert build.job.outbox.stopped == [(1, 1, ONE)]
+    assert build.job.counters.ready == 0
     assert build.job.is_complete()
 
 
@@ -460,7 +460,7 @@ def test_the_first_reason_stays() -> None:
     build = JobBuilder(bag(1))
     build.job.cancel("first")
     build.job.cancel("second")
-    assert build.job.reason == "first"
+    assert build.job.end.reason == "first"
 
 
 def test_a_job_without_parts_can_be_cancelled() -> None:
@@ -487,11 +487,11 @@ def test_an_empty_job_is_complete() -> None:
 
 def test_what_people_are_told() -> None:
     build = JobBuilder(bag(1))
-    build.job.stall = "waiting: no node fits"
+    build.job.pause.reason = "waiting: no node fits"
     assert build.job.told_reason() == "waiting: no node fits"
-    build.job.reason = "cancelled"
+    build.job.end.reason = "cancelled"
     assert build.job.told_reason() == "cancelled"
-    build.job.reason, build.job.verdict = "", VERDICT_DONE
+    build.job.end.reason, build.job.end.verdict = "", VERDICT_DONE
     assert build.job.told_reason() == ""
 
 

@@ -24,9 +24,9 @@ def test_outputs_are_released_when_the_last_consumer_is_done() -> None:
     build = JobBuilder(part(task(), task(0), task(0)))
     build.finish(0)
     build.finish(1)
-    assert 0 not in build.job.released
+    assert 0 not in build.job.outbox.released
     build.finish(2)
-    assert build.job.released == [1, 0, 2] or build.job.released == [1, 2, 0]
+    assert build.job.outbox.released == [1, 0, 2] or build.job.outbox.released == [1, 2, 0]
     assert give_up_outputs(build.job.tasks[0]) == [ONE]
     build.check()
     assert build.task(0).has_data(), "small ones are among the facts, and need never be made again"
@@ -37,23 +37,23 @@ def test_kept_outputs_stay_until_the_client_lets_them_go() -> None:
     build = JobBuilder(part(task(kept=True), task(0)))
     build.finish(0)
     build.finish(1)
-    assert build.job.released == [1]
+    assert build.job.outbox.released == [1]
     build.job.unkeep(build.task(0))
-    assert build.job.released == [1, 0]
+    assert build.job.outbox.released == [1, 0]
 
 
 def test_letting_go_before_the_end_releases_at_the_end() -> None:
     build = JobBuilder(bag(1))
     build.job.unkeep(build.task(0))
-    assert build.job.released == []
+    assert build.job.outbox.released == []
     build.finish(0)
-    assert build.job.released == [0]
+    assert build.job.outbox.released == [0]
 
 
 def test_data_is_never_released_by_its_consumers() -> None:
     build = JobBuilder(part(data(), task(0)))
     build.finish(1)
-    assert build.job.released == [1]
+    assert build.job.outbox.released == [1]
 
 
 def test_what_is_wanted_again_is_not_given_up() -> None:
@@ -72,7 +72,7 @@ def test_a_lost_output_is_computed_again_with_all_it_needs() -> None:
     build = JobBuilder(chain(3))
     for index in range(3):
         build.finish(index, is_large=True)
-    for index in list(build.job.released):
+    for index in list(build.job.outbox.released):
         give_up_outputs(build.job.tasks[index])
     build.job.drop_holder(ONE)
     build.check()
@@ -132,7 +132,7 @@ def test_what_is_wanted_again_before_it_was_dropped_is_not_made_again() -> None:
     build = JobBuilder(part(task(), task(0), task(1, kept=True)))
     build.finish(0, is_large=True)
     build.finish(1, node=TWO, is_large=True)
-    assert build.job.released == [0]
+    assert build.job.outbox.released == [0]
     build.job.drop_holder(TWO)
     build.check()
     assert build.states() == ["done", "ready", "waiting"]
@@ -146,7 +146,7 @@ def test_data_of_the_client_is_not_computed_again() -> None:
     build.job.drop_holder(ONE)
     build.check()
     assert build.states() == ["done", "ready"]
-    assert build.job.has_brought
+    assert build.job.inputs.has_brought
 
 
 def test_what_needs_a_task_that_failed_since_cannot_be_computed_again() -> None:

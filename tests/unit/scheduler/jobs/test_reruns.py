@@ -25,12 +25,12 @@ META: dict[str, Any] = {"parent": PARENT, "session_number": 0, "life": 0, "sessi
 
 def session(**changes: Any) -> JobBuilder:
     build = JobBuilder(bag(2, **{**META, **changes}), total=0)
-    build.job.records[ME] = Holding({0: True}, 0, 0)
+    build.job.replicas.holdings[ME] = Holding({0: True}, 0, 0)
     return build
 
 
 def test_a_session_says_whose_it_is() -> None:
-    assert session().job.life == (PARENT, 0, 0)
+    assert session().job.meta.life == (PARENT, 0, 0)
     assert life_of({"parent": PARENT}) == NO_LIFE, "a child of the script"
     assert life_of({"parent": 7, "session_number": 0, "life": 0}) == NO_LIFE
 
@@ -63,15 +63,16 @@ def test_tasks_that_ran_before_their_part_was_written_are_not_picked_up():
     job, asked = session().job, {"parent": PARENT, "session": 0}
     job.add_part(1, JobPart(2, {}, [task()]), Estimates(0.05, 0.0))
     assert len(submitted({JOB: job}, asked)[0]["digests"]) == 2 * DIGEST_SIZE
-    job.records[ONE] = Holding({1: True}, 0, 0)
+    job.replicas.holdings[ONE] = Holding({1: True}, 0, 0)
     assert len(submitted({JOB: job}, asked)[0]["digests"]) == 3 * DIGEST_SIZE
 
 
 def renamed(job: Job, job_id: bytes) -> Job:
     """A job of the same content under another id."""
     again = Job(job_id, 1, 0.0)
-    again.life, again.is_session, again.tasks, again.parts_added = job.life, True, job.tasks, 1
-    again.task_count, again.records = job.task_count, job.records
+    again.read_meta(job.meta.raw)
+    again.tasks, again.parts.added, again.counters.tasks = job.tasks, 1, job.counters.tasks
+    again.replicas.holdings.update(job.replicas.holdings)
     return again
 
 
@@ -94,11 +95,11 @@ def test_a_session_without_a_client_lives_as_long_as_its_script() -> None:
     env.submit(bag(1, **META), total=0)
     env.take_given(2)
     env.wait(200.0)
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     assert may_run_again(env.core.jobs, env.job())
-    env.job(OTHER_JOB).verdict = "done"
+    env.job(OTHER_JOB).end.verdict = "done"
     env.wait(130.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 @pytest.mark.parametrize("index", [None, 0], ids=["its job", "its task"])
@@ -109,9 +110,9 @@ def test_what_a_script_submitted_ends_when_it_is_cancelled(index: int | None) ->
     env.take_given(2)
     env.ask("cancel", job=OTHER_JOB, task=index)
     env.wait(1.0)
-    assert not env.job().verdict, "the script gets its signal first"
+    assert not env.job().end.verdict, "the script gets its signal first"
     env.wait(SIGNAL_FIRST_S)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_results_of_a_scripts_session_stay_as_long_as_those_of_other_jobs() -> None:
@@ -151,7 +152,7 @@ def test_an_ended_graph_is_offered_while_its_script_runs_unless_a_result_is_lost
     env, _, work = with_graph()
     env.done(work, is_large=True)
     env.wait(2 * env.core._config.archive_s + 60.0)
-    assert (env.job().verdict, offered(env)) == ("done", [GRAPH[KEYS]])
+    assert (env.job().end.verdict, offered(env)) == ("done", [GRAPH[KEYS]])
     env.job().drop_holder(work.node)
     assert offered(env) == [b""]
 
@@ -165,21 +166,25 @@ def test_only_the_graph_of_the_successful_attempt_outlives_a_script(
     env, script, _ = with_graph(attempt)
     (env.done if has_succeeded else env.fail)(script)
     env.wait(2 * SIGNAL_FIRST_S)
-    assert env.job().verdict == verdict
+    assert env.job().end.verdict == verdict
 
 
 @pytest.mark.parametrize("is_told", [True, False], ids=["by the script", "by its new graph"])
 def test_an_abandoned_graph_stands_still_until_its_attempt_is_back(is_told: bool) -> None:
     env, script, _ = with_graph(attempt=7)
-    assert not env.job().is_suspended, "the running attempt may yet pick it up"
+    assert not env.job().pause.is_suspended, "the running attempt may yet pick it up"
     if is_told:
         env.ask("cancel", job=JOB, abandon=True)
     else:
         env.submit(bag(1, attempt=[1, short(script.node)], **GRAPH), job=THIRD_JOB)
     env.wait(600.0)
-    assert (env.job().is_suspended, env.job().running, env.job().is_cancelled) == (True, 0, False)
+    assert (env.job().pause.is_suspended, env.job().counters.running, env.job().is_cancelled) == (
+        True,
+        0,
+        False,
+    )
     env.watch()
-    assert (env.job().is_suspended, env.job().is_abandoned) == (False, False)
+    assert (env.job().pause.is_suspended, env.job().client.is_abandoned) == (False, False)
 
 
 def test_a_pool_whose_calls_are_done_stays_done_under_the_next_leader() -> None:
@@ -205,4 +210,8 @@ def test_a_graph_that_the_successful_attempt_has_picked_up_goes_on_under_the_nex
     for node in (ME, ONE):
         env.join(node)
     env.wait(10.0)
-    assert (env.job(OTHER_JOB).verdict, env.job().verdict, env.job().running) == ("done", "", 1)
+    assert (env.job(OTHER_JOB).end.verdict, env.job().end.verdict, env.job().counters.running) == (
+        "done",
+        "",
+        1,
+    )

@@ -87,7 +87,7 @@ def test_waiting_tasks_stay_packed_through_questions_losses_and_a_cancel(shape):
     assert env.job().tasks.packed_count > 250
     assert not env.task(299).is_kept
     env.ask("cancel", job=JOB)
-    assert (env.job().verdict, env.job().cancelled) == ("cancelled", 299)
+    assert (env.job().end.verdict, env.job().counters.cancelled) == ("cancelled", 299)
     assert env.job().tasks.packed_count > 250
 
 
@@ -102,7 +102,7 @@ def test_a_question_and_a_cancel_do_not_read_all_packed_tasks(shape, monkeypatch
     env.ask("job", job=JOB, task=1)
     env.ask("cancel", job=JOB)
     assert len(reads) < 10 < packed_count - 10 < job.tasks.packed_count
-    assert (job.verdict, job.ready_count) == ("cancelled", 0)
+    assert (job.end.verdict, job.counters.ready) == ("cancelled", 0)
     assert {(one.state, one.consumers_left) for one in job.tasks.values()} == {(CANCELLED, 0)}
 
 

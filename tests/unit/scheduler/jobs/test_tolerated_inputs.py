@@ -37,7 +37,7 @@ def test_a_failure_passes_through_other_tasks_and_arrives_as_an_error():
     assert isinstance(error, TaskFailed)
     assert error.task == "double"
     env.done(report)
-    assert (env.job().verdict, env.job().counts()) == ("failed", [3, 1, 2, 0])
+    assert (env.job().end.verdict, env.job().counts()) == ("failed", [3, 1, 2, 0])
 
 
 def test_another_input_still_fails_it():
@@ -51,8 +51,8 @@ def test_another_input_still_fails_it():
 def test_cancelling_ends_it(which):
     env = started(task(), task(0), task(1, kept=True, options=FIRST))
     env.ask("cancel", job=JOB, task=which)
-    assert env.job().verdict
-    assert not env.job().done
+    assert env.job().end.verdict
+    assert not env.job().counters.done
 
 
 def test_a_part_that_comes_after_the_failure():

@@ -49,7 +49,7 @@ def test_a_job_runs_to_its_end() -> None:
     (second,) = env.take_given(1)
     assert second.order.inputs[0].digest == output_of("0:0").digest
     env.done(second)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.take_updates(ME)[-1].state == "done"
     assert env.take_released(ME) == [(0, 0)]
     env.check_empty()
@@ -124,8 +124,8 @@ def test_retries_pause_twice_as_long_each_time() -> None:
         env.take_given(0)
         env.wait(0.01)
     env.fail(env.take_given(1)[0])
-    assert env.job().verdict == "failed"
-    assert env.job().attempts == 4
+    assert env.job().end.verdict == "failed"
+    assert env.job().counters.attempts == 4
     env.check_empty()
 
 
@@ -147,7 +147,7 @@ def test_other_tasks_run_during_the_pause() -> None:
     env.take_released(ME)
     env.wait(0.1)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_late_failure_of_an_older_attempt_does_not_stop_the_new_one() -> None:
@@ -168,10 +168,10 @@ def test_a_task_of_a_session_fails_alone() -> None:
     env.fail(bad)
     env.done(good)
     assert env.states() == ["failed", "done"]
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.records.intend(JOB, INTENT_CLOSE, 1, env.now)
     env.pump()
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 # Nodes come and go
@@ -210,7 +210,7 @@ def test_an_ended_job_runs_nothing_again() -> None:
     env.take(JOB_ENDED)
     env.take(OBJECT_WANTED)
     env.take(ESTIMATES)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.lose(given.node)
     env.take_given(0)
     env.ask("locate", node=ME, job=JOB, task=0)
@@ -225,12 +225,12 @@ def test_a_job_that_ended_under_an_earlier_leader_stays_ended() -> None:
     given = env.take_given(2)
     env.done(*given, is_large=True)
     let_end(env)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     new_leader(env)
     env.report(ME)
     env.report(ONE)
     env.take_given(0)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.wait(3601.0)
     assert JOB not in env.core.jobs
 
@@ -241,9 +241,9 @@ def test_an_end_without_the_facts_behind_it_does_not_count() -> None:
     first, second = env.take_given(2)
     env.done(first)
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, 1])
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.done(second)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_an_end_with_the_facts_behind_it_stops_what_runs() -> None:
@@ -252,7 +252,7 @@ def test_an_end_with_the_facts_behind_it_stops_what_runs() -> None:
     given = {one.order.task: one for one in env.take_given(2)}
     env.done(given[0])
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, 1])
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.take_cancelled(given[1].node) == [(1, 1)]
     env.take_given(0)
 
@@ -263,7 +263,7 @@ def test_a_failure_counts_when_it_is_known_and_a_cancel_always(code: int, verdic
     env.submit(bag(2, options=TaskOptions(retries=1)))
     env.take_given(2)
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, code])
-    assert env.job().verdict == verdict
+    assert env.job().end.verdict == verdict
 
 
 def test_the_keepers_learn_how_a_job_ended() -> None:
@@ -454,8 +454,8 @@ def test_a_new_leader_counts_attempts_and_duplicates_as_the_one_before() -> None
     other = ONE if first.node == ME else ME
     late = Completion(0, 4, other, won.inputs_digest, 0.1, won.outputs, None)
     env.receive(other, COMPLETIONS, [[[JOB, late.to_wire()]]])
-    assert (env.job().attempts, env.job().duplicates) == (5, 1)
+    assert (env.job().counters.attempts, env.job().counters.duplicates) == (5, 1)
     new_leader(env)
     env.report(ME)
     env.report(ONE)
-    assert (env.job().attempts, env.job().duplicates) == (5, 1)
+    assert (env.job().counters.attempts, env.job().counters.duplicates) == (5, 1)

@@ -29,7 +29,7 @@ def test_a_session_whose_client_may_be_behind_a_cut_stands_still() -> None:
     env = with_lost_client()
     assert env.take_cancelled(ME) == [(0, 1)]
     env.wait(10 * ORPHAN_S)
-    assert (env.job().verdict, env.job().is_cancelled) == ("", False)
+    assert (env.job().end.verdict, env.job().is_cancelled) == ("", False)
     assert "may be back" in env.job().told_reason()
     assert env.take_given() == []
 
@@ -41,7 +41,7 @@ def test_a_node_that_went_before_it_reported_may_have_the_client() -> None:
     env.core.lost_clients.lose(TWO)
     env.lose(TWO)
     env.wait(10 * ORPHAN_S)
-    assert (env.job().verdict, env.job().is_cancelled) == ("", False)
+    assert (env.job().end.verdict, env.job().is_cancelled) == ("", False)
 
 
 def test_it_goes_on_when_the_client_is_back() -> None:
@@ -59,14 +59,14 @@ def test_it_ends_when_only_the_node_is_back() -> None:
     env = with_lost_client()
     env.join(ONE)
     env.wait(ORPHAN_S + 1.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_it_ends_when_the_node_is_forgotten() -> None:
     env = with_lost_client()
     env.core.lost_clients.find(ONE)
     env.wait(ORPHAN_S + 1.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_new_leader_takes_every_lost_node_for_the_one_with_the_client() -> None:
@@ -77,10 +77,10 @@ def test_a_new_leader_takes_every_lost_node_for_the_one_with_the_client() -> Non
     env.core.lost_clients.lose(ONE)
     env.join(ME)
     env.wait(ORPHAN_S + 1.0)
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.core.lost_clients.find(ONE)
     env.wait(ORPHAN_S + 1.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_client_that_closes_its_session_is_not_waited_for() -> None:
@@ -90,20 +90,20 @@ def test_a_client_that_closes_its_session_is_not_waited_for() -> None:
     env.watch(ONE)
     env.receive(ONE, WATCH, [JOB, False])
     env.wait(ORPHAN_S + 1.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_what_a_function_submitted_stands_still_while_its_node_is_lost() -> None:
     env, function = with_lost_function()
-    assert env.job(OTHER_JOB).verdict == ""
+    assert env.job(OTHER_JOB).end.verdict == ""
     env.join(function.node)
-    assert env.job(OTHER_JOB).verdict == "cancelled", "its node says that it does not run any more"
+    assert env.job(OTHER_JOB).end.verdict == "cancelled", "its node says that it does not run any more"
 
 
 def test_what_a_lost_function_submitted_ends_when_another_run_has_succeeded() -> None:
     env, _ = with_lost_function()
     env.done(*env.take_given(1))
-    assert env.job(OTHER_JOB).verdict == "cancelled"
+    assert env.job(OTHER_JOB).end.verdict == "cancelled"
 
 
 def with_lost_function() -> tuple[SchedulerEnv, Given]:
@@ -136,4 +136,4 @@ def test_a_session_that_has_expired_says_that_no_user_cancelled_it() -> None:
     env = SchedulerEnv(1)
     env.submit(bag(1, session=True), total=0)
     env.wait(ORPHAN_S + 5.0)
-    assert (env.job().verdict, env.job().told_reason()) == ("cancelled", SESSION_EXPIRED)
+    assert (env.job().end.verdict, env.job().told_reason()) == ("cancelled", SESSION_EXPIRED)

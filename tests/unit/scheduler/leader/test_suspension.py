@@ -45,7 +45,7 @@ def test_what_runs_is_taken_back_and_begins_again_when_the_job_goes_on() -> None
     assert {given.order.attempt for given in again} == {2}
     assert env.take_updates()[-1].reason == ""
     env.done(*again)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_with_finish_running_tasks_end_and_no_others_begin() -> None:

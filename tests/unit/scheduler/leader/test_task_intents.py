@@ -64,7 +64,7 @@ def test_a_suspended_task_is_taken_back_and_begins_again_at_no_cost() -> None:
     (again,) = env.take_given(1)
     assert (again.order.task, again.order.attempt, env.job().told_reason()) == (0, 2, "")
     env.done(again)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_with_finish_a_running_task_may_end() -> None:
@@ -74,7 +74,7 @@ def test_with_finish_a_running_task_may_end() -> None:
     ask(env, "suspend", 0, finish=True)
     assert (env.take_cancelled(ME), shown(env)) == ([], ["running"])
     env.done(given)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_suspended_task_is_not_given_ahead_and_what_was_given_ahead_of_one_comes_back() -> None:
@@ -145,7 +145,7 @@ def test_a_cancelled_task_fails_without_retries_and_with_it_only_what_needs_it()
     assert ask(env, "cancel", 0) == "", "a client may say it twice"
     assert "was cancelled" in ask(env, "continue", 0)
     env.done(second)
-    assert (env.job().verdict, "it was cancelled" in env.job().reason) == ("failed", True)
+    assert (env.job().end.verdict, "it was cancelled" in env.job().end.reason) == ("failed", True)
 
 
 def test_who_needs_a_cancelled_task_is_told_from_who_needs_a_failed_one_of_that_name() -> None:
@@ -173,7 +173,7 @@ def test_a_success_that_crossed_the_cancel_does_not_take_back_the_end_of_the_job
     ask(env, "cancel", 0)
     env.done(given)
     lead_anew(env)
-    assert (env.job().verdict, env.states()) == ("failed", ["failed"])
+    assert (env.job().end.verdict, env.states()) == ("failed", ["failed"])
 
 
 def test_a_result_that_was_told_stays_although_a_leader_of_before_had_cancelled_the_task() -> None:
@@ -192,7 +192,7 @@ def test_a_job_is_not_told_as_done_by_a_leader_that_lacks_a_result() -> None:
     ask(env, "cancel", 0)
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, 1])
     env.done(*given)
-    assert (env.job().verdict, env.states()) == ("failed", ["failed", "done"])
+    assert (env.job().end.verdict, env.states()) == ("failed", ["failed", "done"])
 
 
 def test_a_job_that_was_done_on_the_other_side_of_a_cut_is_done() -> None:
@@ -203,7 +203,7 @@ def test_a_job_that_was_done_on_the_other_side_of_a_cut_is_done() -> None:
     env.done(given)
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, 1])
     lead_anew(env)
-    assert (env.job().verdict, env.states()) == ("done", ["done"])
+    assert (env.job().end.verdict, env.states()) == ("done", ["done"])
 
 
 def test_a_task_on_whose_lost_result_others_may_rest_is_not_cancelled() -> None:

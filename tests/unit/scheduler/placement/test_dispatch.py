@@ -68,7 +68,7 @@ def test_ends_make_room() -> None:
         (given,) = env.take_given(1)
         assert given.order.task == index
         env.done(given)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_orders_travel_in_batches() -> None:
@@ -106,7 +106,7 @@ def test_two_jobs_share_the_cores() -> None:
     env.done(*first[:2])
     env.done(*env.take_given(2)[:1])
     env.outbox.clear()
-    assert env.job(JOB).cpus_running == env.job(OTHER_JOB).cpus_running == 2.0
+    assert env.job(JOB).counters.cpus_running == env.job(OTHER_JOB).counters.cpus_running == 2.0
 
 
 def test_higher_priority_goes_first() -> None:
@@ -171,7 +171,7 @@ def test_what_cannot_run_does_not_hold_up_the_rest() -> None:
     env = SchedulerEnv(1)
     env.submit(part(task(options=TaskOptions(cpus=64.0)), task(), task()))
     assert tasks_of(env, 2) == [1, 2]
-    assert env.job().stall.endswith("task 't' needs 64 cores; no node has more than 1")
+    assert env.job().pause.reason.endswith("task 't' needs 64 cores; no node has more than 1")
 
 
 def test_a_task_whose_only_node_is_full_does_not_hold_up_those_behind_it() -> None:
@@ -203,7 +203,7 @@ def test_no_node_at_all_is_said_too() -> None:
     job = Job(JOB, 1, 0.0)
     job.add_part(0, bag(1), dispatcher.estimates)
     dispatcher.place([job], 0.0)
-    assert job.stall == "waiting: no node runs tasks"
+    assert job.pause.reason == "waiting: no node runs tasks"
     assert isinstance(dispatcher.take_effects()[0], Notify)
 
 
@@ -219,7 +219,7 @@ def test_a_chain_of_short_tasks_goes_to_one_node_ahead() -> None:
     assert [one.order.task for one in given] == [0, 1, 2, 3, 4]
     assert given[1].order.inputs[0].digest is None
     env.done(*given)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_unknown_tasks_are_not_given_ahead() -> None:
@@ -306,7 +306,7 @@ def test_what_follows_on_the_node_that_made_its_input_runs_on_when_an_old_fact_t
     assert (1, 1) not in env.take_cancelled(ONE)
     assert env.take_given(0) == []
     env.done(second)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_ahead_on_a_lost_node_goes_back_to_waiting() -> None:

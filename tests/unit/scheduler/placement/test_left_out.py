@@ -70,7 +70,7 @@ def test_a_node_that_lacks_one_program_gets_only_the_others():
     env.watch(ONE)
     env.submit(commands(*["shrink"] * 50, *["gzip"] * 50))
     attempts = run(env, lambda given: given.node == ONE and given.order.task < 50)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert 100 < len(attempts) < 110
     assert any(given.node == ONE and given.order.task >= 50 for given in attempts)
     assert told(env) == [[ONE, MISSING.message, "", "shrink", ""]]
@@ -81,7 +81,7 @@ def test_a_program_that_all_lack_fails_its_task(nodes):
     env = SchedulerEnv(nodes)
     env.submit(commands("shrink"))
     assert len(run(env, lambda _: True)) == nodes + 1
-    assert (env.job().verdict, env.task(0).failure) == ("failed", MISSING)
+    assert (env.job().end.verdict, env.task(0).failure) == ("failed", MISSING)
 
 
 def test_a_later_job_hears_of_a_failed_build_too():

@@ -221,7 +221,7 @@ def test_failures_of_a_job_that_is_gone_are_forgotten() -> None:
             env.done(given)
     env.wait(0.2)
     env.done(*take_all(env))
-    assert env.job(JOB).verdict == "done"
+    assert env.job(JOB).end.verdict == "done"
     assert told(env, TWO) == []
 
 
@@ -241,7 +241,7 @@ def test_a_node_that_blamed_itself_is_probed_by_any_task() -> None:
                 env.fail(given, failure_of("no space left", ERROR_NODE))
             else:
                 env.done(given)
-        while env.job(job).verdict != "done":
+        while env.job(job).end.verdict != "done":
             env.wait(0.5)
             env.done(*take_all(env))
     assert env.core.dispatcher.workers[ONE].quarantine

@@ -258,8 +258,8 @@ def test_any_mix_of_jobs_ends_and_no_task_goes_to_and_fro(seed: int) -> None:
         if mesh.running:
             mesh.run(4.0)
     jobs = mesh.env.core.jobs.values()
-    assert [job.verdict for job in jobs] == ["done"] * 5
-    assert mesh.recalled <= sum(job.done for job in jobs)
+    assert [job.end.verdict for job in jobs] == ["done"] * 5
+    assert mesh.recalled <= sum(job.counters.done for job in jobs)
 
 
 @pytest.mark.parametrize("count", [3, 5, 40])

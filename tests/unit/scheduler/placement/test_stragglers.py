@@ -175,7 +175,7 @@ def test_what_was_sent_ahead_to_the_loser_runs_elsewhere() -> None:
     env.done(copy)
     assert sorted(env.take_cancelled(ME)) == [(0, 1), (1, 1)]
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_new_leader_adopts_both_runs_and_starts_no_third() -> None:

@@ -119,7 +119,7 @@ def with_a_copy_under_way() -> tuple[SchedulerEnv, Given]:
 def test_who_is_about_to_keep_a_job_that_ends_is_not_told_to_forget_it() -> None:
     env, running = with_a_copy_under_way()
     env.done(running)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.take(JOB_ENDED, THREE) == []
     env.wait(1.0)
     assert kinds_to(env, THREE)[-1] == RECORD_STORE

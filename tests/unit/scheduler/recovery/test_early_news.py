@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICTS
+from swarm.scheduler.jobs.state.end import VERDICT_DONE, VERDICTS
 from swarm.wire.facts import Completion
 from swarm.wire.messages import FACTS, INVENTORY, OBJECT_LOST, RECORD_GIVE, RECORD_OFFER, REPORT_WANTED
 from tests.unit.scheduler.scheduler_builder import (
@@ -66,12 +66,12 @@ def test_a_job_does_not_end_while_a_result_of_it_is_looked_for() -> None:
     env.wait(2.1)
     assert not env.core.is_collecting
     env.done(last)
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.receive(slow, INVENTORY, [env.take(REPORT_WANTED, slow)[-1][0], [], []])
     (again,) = env.take_given(1)
     assert again.order.task == first.order.task
     env.done(again)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_job_that_has_ended_does_not_run_again_for_a_copy_that_failed() -> None:
@@ -81,7 +81,7 @@ def test_a_job_that_has_ended_does_not_run_again_for_a_copy_that_failed() -> Non
     (given,) = env.take_given(1)
     env.done(given, is_large=True)
     let_end(env)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     other = ME if given.node == ONE else ONE
     collecting(env)
     for node in (ME, ONE):
@@ -90,7 +90,7 @@ def test_a_job_that_has_ended_does_not_run_again_for_a_copy_that_failed() -> Non
     env.report(given.node, [], [(JOB, 0, 0, env.made[JOB, 0, 0])])
     assert env.core.is_collecting
     env.report(other)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.take_given() == []
 
 
@@ -112,7 +112,7 @@ def test_a_job_that_has_ended_does_not_run_again_while_its_parts_come() -> None:
     env.receive(ONE, RECORD_GIVE, [JOB, 1, 2, parts[1].to_wire()])
     env.wait(5.0)
     assert env.take_given() == []
-    assert env.job().verdict == VERDICT_DONE
+    assert env.job().end.verdict == VERDICT_DONE
 
 
 @pytest.mark.parametrize("known", [1, 2])
@@ -136,7 +136,7 @@ def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, VERDICTS.index(VERDICT_DONE) + 1, [], 2]]])
     env.receive(ONE, FACTS, [JOB, rows])
     env.report(ONE, objects=[(JOB, 1, 0, made[1].digest)] if has_result else [])
-    assert env.job().verdict == (VERDICT_DONE if has_result else "")
+    assert env.job().end.verdict == (VERDICT_DONE if has_result else "")
     assert ((0, 2) in env.take_cancelled(ME)) == has_result
     assert list(env.task(1).holders) == [ONE] * has_result
     assert env.job().history.run_s[ONE] == pytest.approx(0.2 if has_result else 0.1 * known)

@@ -64,7 +64,7 @@ def test_it_waits_for_its_lost_node_if_no_other_gets_its_packages(has_new_leader
     env.fail(env.take_given(1)[0], Failure(ERROR_TASK, "EnvironmentFailed", "no wheel of numpy", "", b""))
     env.wait(3600.0)
     assert not env.take_given()
-    assert "no wheel of numpy" in env.job().stall
+    assert "no wheel of numpy" in env.job().pause.reason
     env.join(ONE, **{LEVEL_FACT: LEVEL})
     env.wait(5.0)
     assert env.take_given(1)[0].node == ONE

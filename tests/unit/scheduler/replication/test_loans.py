@@ -82,7 +82,7 @@ def test_two_nodes_of_one_host_are_one_copy():
 def test_the_input_of_a_failed_task_is_sent_again():
     env, given = lent(on_error="continue")
     env.fail(given[0])
-    assert env.job().failed == 1
+    assert env.job().counters.failed == 1
     env.lose(ONE)
     assert lacking(env) == [0, 1]
 
@@ -91,15 +91,18 @@ def test_a_failed_job_ends_when_it_could_be_retried_without_any_one_node():
     env, given = lent(on_error="continue")
     env.fail(given[0])
     env.done(given[1])
-    assert (env.job().verdict, replicated(env)) == ("", {given[0].order.task - 2})
+    assert (env.job().end.verdict, replicated(env)) == ("", {given[0].order.task - 2})
 
 
 def test_an_input_that_cannot_be_sent_again_fails_only_its_own_tasks():
     env, _ = lent(session=True)
-    assert (lacking(env, lost=[[0, "gone"], [2, "no input"], [99, "no task"]]), env.job().failed) == ([], 0)
+    assert (
+        lacking(env, lost=[[0, "gone"], [2, "no input"], [99, "no task"]]),
+        env.job().counters.failed,
+    ) == ([], 0)
     env.lose(ONE)
     assert lacking(env, lost=[[0, "gone"]]) == [1]
-    assert (env.job().tasks[2].failure.message, env.job().failed) == ("gone", 1)
+    assert (env.job().tasks[2].failure.message, env.job().counters.failed) == ("gone", 1)
     env.ask(LEND, job=JOB, lost=[7])
     assert env.take(ANSWER)[0][1] is False
 

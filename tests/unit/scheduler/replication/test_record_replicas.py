@@ -176,7 +176,7 @@ def test_a_part_in_memory_is_no_copy() -> None:
     offer(env, TWO, [0], loose=[0])
     env.wait(DELAY_S + 0.1)
     assert asked(env) == [TWO]
-    assert TWO not in env.job().records
+    assert TWO not in env.job().replicas.holdings
 
 
 def test_who_does_not_confirm_is_replaced_and_asked_again_later() -> None:
@@ -213,7 +213,7 @@ def test_a_keeper_that_reports_after_the_end_still_holds_what_the_client_brought
         env.receive(node, OBJECT_COPIED, [[[JOB, 0, 0, data_output_untrusted(spec.payload).digest]]])
     env.wait(1.0)
     env.done(*env.take_given(1))
-    assert env.job().verdict
+    assert env.job().end.verdict
     assert env.take_released(ONE) == env.take_released(TWO) == [(0, 0)]
     offer(env, ONE, [0])
     assert set(env.task(0).holders) == {ME, ONE}
@@ -314,7 +314,7 @@ def test_of_four_copies_one_is_spare() -> None:
     env.receive(message.peer, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [0], 0]]])
     env.wait(SPARE_PAUSE_S + 2 * DELAY_S)
     assert env.take(RECORD_SPARE) == []
-    assert message.peer not in env.job().records
+    assert message.peer not in env.job().replicas.holdings
 
 
 def test_a_spare_copy_that_stays_is_named_again_after_a_while() -> None:
@@ -465,7 +465,7 @@ def found_end(*, ended: tuple[NodeId, ...]) -> SchedulerEnv:
 def test_an_end_that_a_new_leader_finds_waits_for_the_keepers_too() -> None:
     """Else it and the node that had the end could die, and the job would run on after it was told as done."""
     env = found_end(ended=(ONE,))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.take_updates(ME) == [], "who was told of the end is not told that the job runs"
     env.outbox.clear()
     env.wait(0.2)

@@ -69,7 +69,7 @@ def ended(
     (given,) = env.take_given(1)
     env.done(given, is_large=is_large)
     let_end(env)
-    assert session or env.job().verdict == "done"
+    assert session or env.job().end.verdict == "done"
     return env, given.node
 
 
@@ -167,7 +167,7 @@ def test_replicas_are_as_many_as_there_are_nodes() -> None:
 
 def test_a_session_takes_its_results_with_it() -> None:
     env, _ = ended(session=True)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert wanted(env) == []
 
 

@@ -35,7 +35,7 @@ def waiting(nodes: int = 2, config: SchedulerConfig = CONFIG) -> tuple[Scheduler
     (given,) = env.take_given(1)
     env.done(given, is_large=True)
     env.wait(0.0)
-    assert (env.job().verdict, env.job().told_reason()) == ("", SAFEKEEPING)
+    assert (env.job().end.verdict, env.job().told_reason()) == ("", SAFEKEEPING)
     return env, given.node, ME if given.node == ONE else ONE
 
 
@@ -44,21 +44,21 @@ def test_a_job_ends_when_two_nodes_have_its_result_on_disk() -> None:
     assert len(env.take(OBJECT_WANTED, other)) == 1, "the copy is asked for at once"
     keep(env, maker)
     env.receive(other, OBJECT_COPIED, [[[JOB, 0, 0, env.made[JOB, 0, 0]]]])
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     keep(env, other)
-    assert (env.job().verdict, env.job().told_reason(), env.now) == ("done", "", 0.0)
+    assert (env.job().end.verdict, env.job().told_reason(), env.now) == ("done", "", 0.0)
 
 
 def test_a_node_alone_waits_for_no_copy() -> None:
     env, _, _ = waiting(1)
     keep(env)
-    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert (env.job().end.verdict, env.now) == ("done", 0.0)
 
 
 def test_nor_does_a_result_of_which_one_copy_is_wanted() -> None:
     env, _, _ = waiting(config=SchedulerConfig(replicas=1, result_copies=1))
     keep(env)
-    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert (env.job().end.verdict, env.now) == ("done", 0.0)
 
 
 def test_a_copy_that_does_not_come_is_waited_for_a_little_and_runs_nothing_again() -> None:
@@ -66,9 +66,9 @@ def test_a_copy_that_does_not_come_is_waited_for_a_little_and_runs_nothing_again
     keep(env)
     env.lost(other, 0, maker)
     env.wait(CONFIG.result_wait_s - 0.01)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     env.wait(0.02)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.take_given(0)
 
 
@@ -76,9 +76,9 @@ def test_once_a_client_has_saved_the_results_one_disk_will_do_and_the_copy_follo
     env, maker, other = waiting()
     env.ask("saved", job=JOB, tasks=1)
     env.wait(0.0)
-    assert not env.job().verdict, "no disk has it yet"
+    assert not env.job().end.verdict, "no disk has it yet"
     keep(env, maker)
-    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert (env.job().end.verdict, env.now) == ("done", 0.0)
     assert env.take(OBJECT_WANTED, other)
     env.receive(other, OBJECT_COPIED, [[[JOB, 0, 0, env.made[JOB, 0, 0]]]])
     assert list(env.job().tasks[0].holders) == [maker, other]
@@ -90,7 +90,7 @@ def test_a_client_that_only_watches_or_has_saved_a_part_shortens_no_wait() -> No
     keep(env, maker)
     env.ask("saved", job=JOB, tasks=0)
     env.wait(CONFIG.result_wait_s - 0.01)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
 
 
 def test_the_disk_of_the_copy_will_do_when_that_of_the_maker_is_stuck() -> None:
@@ -98,7 +98,7 @@ def test_the_disk_of_the_copy_will_do_when_that_of_the_maker_is_stuck() -> None:
     env.receive(other, OBJECT_COPIED, [[[JOB, 0, 0, env.made[JOB, 0, 0]]]])
     keep(env, other)
     env.wait(CONFIG.result_wait_s)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_result_whose_holder_is_found_dead_meanwhile_is_made_again() -> None:
@@ -106,11 +106,11 @@ def test_a_result_whose_holder_is_found_dead_meanwhile_is_made_again() -> None:
     env.wait(5.0)
     env.lose(maker)
     (again,) = env.take_given(1, other)
-    assert (env.job().verdict, env.job().told_reason()) == ("", "")
+    assert (env.job().end.verdict, env.job().told_reason()) == ("", "")
     env.done(again, is_large=True)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     keep(env, other)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_so_is_one_that_its_holder_does_not_have() -> None:
@@ -122,9 +122,9 @@ def test_so_is_one_that_its_holder_does_not_have() -> None:
 def test_who_never_answers_holds_up_no_job_for_ever() -> None:
     env, _, _ = waiting()
     env.wait(FETCH_S - LOOK_S)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     env.wait(2 * LOOK_S)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert "results_not_safe" in env.notices
 
 
@@ -138,7 +138,7 @@ def test_what_a_holder_out_of_reach_has_is_made_again_before_gossip_gives_it_up(
     env.wait(FETCH_S + LOOK_S)
     (again,) = env.take_given(1, ME)
     assert [one.order.task for one in given if one.node == ONE] == [again.order.task]
-    assert (env.job().verdict, env.job().is_safekeeping) == ("", False)
+    assert (env.job().end.verdict, env.job().end.is_safekeeping) == ("", False)
 
 
 def test_a_result_is_unsafe_again_when_who_confirmed_it_is_lost() -> None:
@@ -153,9 +153,9 @@ def test_a_result_is_unsafe_again_when_who_confirmed_it_is_lost() -> None:
     env.receive(TWO, OBJECT_COPIED, [[[JOB, index, 0, env.made[JOB, index, 0]]]])
     env.lose(ONE)
     keep(env, ME)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     keep(env, TWO)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_small_outputs_beside_a_large_one_need_no_copy_and_ride_along() -> None:
@@ -168,7 +168,7 @@ def test_small_outputs_beside_a_large_one_need_no_copy_and_ride_along() -> None:
     other = ME if given.node == ONE else ONE
     env.receive(other, OBJECT_COPIED, [[[JOB, 0, 1, large.digest]]])
     keep(env)
-    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert (env.job().end.verdict, env.now) == ("done", 0.0)
     assert list(env.task(0).holders) == [given.node, other]
     assert (env.task(0).is_at(other, 0), env.task(0).is_at(other, 1)) == (False, True)
     env.task(0).note_copy(other, 0)
@@ -181,7 +181,7 @@ def test_a_job_that_fails_as_a_whole_says_so_at_once() -> None:
     first, second = env.take_given(2)
     env.done(first, is_large=True)
     env.fail(second)
-    assert env.job().verdict == "failed"
+    assert env.job().end.verdict == "failed"
 
 
 def test_only_what_was_asked_for_counts() -> None:
@@ -189,7 +189,7 @@ def test_only_what_was_asked_for_counts() -> None:
     digest = env.made[JOB, 0, 0]
     env.receive(ONE, OBJECT_KEPT, [[[JOB, 0, 0, digest]]])
     env.receive(maker, OBJECT_KEPT, [[[JOB, 0, 0, bytes(16)], [JOB, 0, 1, digest], [JOB, 7, 0, digest]]])
-    assert not env.job().verdict
+    assert not env.job().end.verdict
 
 
 def test_who_may_not_have_heard_is_asked_again() -> None:
@@ -207,7 +207,7 @@ def test_who_may_not_have_heard_is_asked_again() -> None:
 def test_a_cancel_ends_the_wait() -> None:
     env, _, _ = waiting()
     env.ask("cancel", job=JOB)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_who_leaves_meanwhile_stays_for_the_result() -> None:
@@ -220,9 +220,9 @@ def test_very_many_results_are_not_seen_through_at_every_answer() -> None:
     env.submit(bag(LOOKED_AT_ONCE))
     env.done(*env.take_given(LOOKED_AT_ONCE), is_large=True)
     keep(env)
-    assert not env.job().verdict
+    assert not env.job().end.verdict
     env.wait(SOON_S)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_node_keeps_what_it_has_and_says_what_it_has_not() -> None:

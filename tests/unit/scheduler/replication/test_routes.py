@@ -57,7 +57,7 @@ def test_another_node_than_the_leader_relays_and_nothing_runs_again() -> None:
     (given,) = env.take_given(1, TWO)
     assert (given.order.task, given.order.inputs[0].holders[0]) == (1, THREE)
     env.done(given)
-    assert (env.job().verdict, env.task(0).attempts) == ("done", 1)
+    assert (env.job().end.verdict, env.task(0).attempts) == ("done", 1)
     assert env.take_released(THREE) == [(0, 0)]
     assert env.core.replicator.entries(JOB) == []
 
@@ -88,7 +88,7 @@ def test_without_a_route_the_job_says_why_and_goes_on_when_there_is_one() -> Non
     copied(env, TWO)
     env.wait(1.0)
     env.done(*env.take_given(1, TWO))
-    assert (env.job().verdict, env.task(0).attempts) == ("done", 1)
+    assert (env.job().end.verdict, env.task(0).attempts) == ("done", 1)
 
 
 def test_without_a_route_the_producer_runs_once_on_each_other_node() -> None:

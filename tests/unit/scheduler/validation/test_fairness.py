@@ -20,7 +20,7 @@ def test_second_runs_do_not_starve_another_user(options):
     mesh.run(13.0)  # the wide node has answered all, and the second runs wait for the narrow one
     mesh.submit("b", 1, 2.0, options, submitter="bob")
     mesh.run(7.0)
-    assert [mesh.env.job(letter * 10).verdict for letter in (b"a", b"b")] == ["", "done"]
+    assert [mesh.env.job(letter * 10).end.verdict for letter in (b"a", b"b")] == ["", "done"]
 
 
 def test_second_runs_are_not_starved_by_another_user():
@@ -29,4 +29,4 @@ def test_second_runs_are_not_starved_by_another_user():
     mesh.run(3.0)
     mesh.submit("b", 4, 1.0, TWICE, submitter="bob")
     mesh.run(14.0)
-    assert mesh.env.job(b"b" * 10).verdict == "done"
+    assert mesh.env.job(b"b" * 10).end.verdict == "done"

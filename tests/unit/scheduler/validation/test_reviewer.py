@@ -97,7 +97,7 @@ class Map:
         return Counter(node for node, _ in self.counted.values())
 
     def left_out(self):
-        return [row[0] for row in self.env.job().left_out.values()]
+        return [row[0] for row in self.env.job().left_out.rows.values()]
 
 
 def only(odd, how):
@@ -186,7 +186,7 @@ def test_a_run_without_a_sample_is_not_taken_for_checked():
 def test_other_bytes_of_an_encoder_count_and_are_reported():
     run = Map(lambda node, *_: {"text": f"\0{node}", "builds": (("tool", str(node)),)})
     run.finish()
-    assert (len(run.shares()), run.env.job().review.mixed_programs()) == (3, ["tool"])
+    assert (len(run.shares()), run.env.job().quorums.review.mixed_programs()) == (3, ["tool"])
 
 
 def test_unpacked_content_is_compared_where_both_sides_have_it():
@@ -261,7 +261,7 @@ def test_a_node_that_has_differed_does_not_stand_in_for_home():
     run.change_leader()
     for _ in range(COUNT):
         run.step()
-    assert "--unchecked" in run.env.job().stall
+    assert "--unchecked" in run.env.job().pause.reason
     run.env.join(HOME)
     assert run.finish() == {"right": COUNT}
 
@@ -273,7 +273,7 @@ def test_held_runs_count_when_home_goes_and_still_do_when_it_is_back():
     assert not run.counted
     run.env.lose(HOME)
     assert set(run.finish()) == {"right", "older"}
-    assert run.env.job().review.mixed_programs() == ["tool"]
+    assert run.env.job().quorums.review.mixed_programs() == ["tool"]
     run.env.join(HOME)
     run.change_leader()
     run.step([])

@@ -108,17 +108,20 @@ def test_running_out_of_runs_says_who_answered_what_and_blames_nobody():
 
 def test_a_quorum_larger_than_the_mesh_is_said_at_once_and_met_later():
     env, _ = begun(quorum(3, 3), 2, 0)
-    assert "a quorum of 3 needs 3 nodes, and only 2 can run the task" in env.job().stall
+    assert "a quorum of 3 needs 3 nodes, and only 2 can run the task" in env.job().pause.reason
     env.join(C)
     env.take_given(3)
-    assert env.job().stall == ""
+    assert env.job().pause.reason == ""
 
 
 def test_a_disagreement_without_another_node_is_said():
     env, (first, second) = begun(quorum(), 2)
     env.done(first)
     env.done(second, text="y")
-    assert "needs another node for its quorum of 2: n0 answered '0:0'; n1 answered '0:0y'" in env.job().stall
+    assert (
+        "needs another node for its quorum of 2: n0 answered '0:0'; n1 answered '0:0y'"
+        in env.job().pause.reason
+    )
     env.join(C)
     env.done(*env.take_given(1, C))
     assert env.states() == ["done"]
@@ -154,7 +157,7 @@ def test_a_run_past_its_deadline_is_replaced_and_goes_on(late_one_counts):
     env.done(late if late_one_counts else third)
     assert env.states() == ["done"]
     env.done(third if late_one_counts else late)
-    assert (env.job().verdict, env.job().unsure) == ("done", 0)
+    assert (env.job().end.verdict, env.job().counters.unsure) == ("done", 0)
 
 
 def test_the_same_platform_is_one_with_enough_nodes():
@@ -164,7 +167,7 @@ def test_the_same_platform_is_one_with_enough_nodes():
     env.submit(bag(1, options=quorum(is_same_platform=True)))
     assert {one.node for one in env.take_given(2)} == {B, D}
     env.submit(bag(1, options=quorum(3, 3, is_same_platform=True)), OTHER_JOB)
-    assert "3 nodes of one platform, and only 2" in env.job(OTHER_JOB).stall
+    assert "3 nodes of one platform, and only 2" in env.job(OTHER_JOB).pause.reason
 
 
 @pytest.mark.parametrize(("verdict", "state", "runs"), [(EQUAL, "done", 0), (DIFFERENT, "running", 1)])

@@ -111,8 +111,8 @@ def test_logs_of_all_tasks_or_of_one() -> None:
 def test_a_job_whose_output_made_room_for_others_says_so() -> None:
     build, last_job = JobBuilder(bag(1)), b"job-222222"
     jobs = {OTHER_JOB: Job(OTHER_JOB, 2, 0.0), last_job: Job(last_job, 3, 0.0), JOB: build.job}
-    jobs[JOB].verdict, jobs[JOB].ended_at = "done", 1.0
-    jobs[last_job].verdict, jobs[last_job].ended_at = "done", 2.0
+    jobs[JOB].end.verdict, jobs[JOB].end.at = "done", 1.0
+    jobs[last_job].end.verdict, jobs[last_job].end.at = "done", 2.0
     watches = Watches(10_000, 10_000)
     for job in jobs:
         watches.add_output(job, [0, 1, 1, 0, bytes(3000)], 3000)
@@ -166,7 +166,7 @@ def test_why_a_result_is_nowhere() -> None:
     build.finish(0, is_large=True)
     assert "has no output 1" in message(ask(build, "locate", job=JOB, task=0, output=1))
     build.task(0).holders.clear()
-    build.job.verdict = "done"
+    build.job.end.verdict = "done"
     assert "is lost" in message(ask(build, "locate", job=JOB, task=0))
     assert "has no task 7" in message(ask(build, "locate", job=JOB, task=7))
     nested: list[object] = []
@@ -181,11 +181,11 @@ def test_who_asks_again_may_be_told_where_a_result_is() -> None:
     build.finish(0, is_large=True)
     build.task(0).holders.clear()
     assert code(ask(build, "locate", job=JOB, task=0)) == CODE_NO_MESH, "it is made again"
-    build.job.verdict = "done"
+    build.job.end.verdict = "done"
     assert code(ask(build, "locate", job=JOB, task=0, is_sure=False)) == CODE_NO_MESH, "some may have it"
     assert code(ask(build, "locate", job=JOB, task=0)) == CODE_FAILED
     build.task(0).is_released = True
-    build.job.verdict = ""
+    build.job.end.verdict = ""
     assert code(ask(build, "locate", job=JOB, task=0)) == CODE_FAILED, "it is not made again"
 
 

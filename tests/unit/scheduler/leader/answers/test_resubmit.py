@@ -30,7 +30,7 @@ def failed_at(index: int, job_part: JobPart = DIAMOND, *, is_large: bool = False
             env.done(given[number], text=f"of {number}", is_large=is_large)
             done.append(number)
     env.fail(given[index])
-    assert env.job().verdict == "failed"
+    assert env.job().end.verdict == "failed"
     return env
 
 
@@ -65,7 +65,7 @@ def test_the_new_job_ends_with_what_was_missing() -> None:
     (given,) = env.take_given(1)
     assert (given.order.job, given.order.task) == (OTHER_JOB, 3)
     env.done(given)
-    assert env.job(OTHER_JOB).verdict == "done"
+    assert env.job(OTHER_JOB).end.verdict == "done"
 
 
 def test_a_large_result_is_brought_where_somebody_has_it() -> None:
@@ -132,7 +132,7 @@ def test_a_lost_result_of_a_job_that_is_done_is_computed_again() -> None:
     for given in env.take_given(2):
         env.done(given, is_large=True)
     let_end(env)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.job().tasks[1].holders.clear()
     assert [one.kind for one in specs_of(asked(env))] == [KIND_DATA, KIND_PROGRAM]
     env.ask("again", job=short(JOB), records=True)
@@ -147,7 +147,7 @@ def test_the_answer_comes_in_pieces() -> None:
     env.records.intend(JOB, INTENT_CANCEL, 0, env.now)
     env.pump()
     env.wait(0.1)  # so large a part is read in slices
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
     first = asked(env)
     assert (len(specs_of(first)), first["tasks"], first["on_error"]) == (TASKS_MAX, TASKS_MAX + 3, "continue")
     second = job_part_untrusted(asked(env, TASKS_MAX)["part"])

@@ -15,7 +15,7 @@ def test_data_that_no_node_has_is_waited_for() -> None:
     env = SchedulerEnv(2)
     env.submit(part(data("bytes", is_brought=True), task(0, kept=True)))
     env.take_given(0)
-    assert env.job().stall.startswith("waiting: no running node has an input of task 't'")
+    assert env.job().pause.reason.startswith("waiting: no running node has an input of task 't'")
     outputs = env.task(0).outputs
     assert outputs is not None
     digest = outputs[0].digest
@@ -23,7 +23,7 @@ def test_data_that_no_node_has_is_waited_for() -> None:
     env.wait(0.5)
     (given,) = env.take_given(1)
     assert given.order.inputs[0].holders == [ONE]
-    assert env.job().stall == ""
+    assert env.job().pause.reason == ""
 
 
 def test_very_many_tasks_that_wait_for_data_are_looked_at_seldom() -> None:

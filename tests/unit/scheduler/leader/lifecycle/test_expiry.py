@@ -49,7 +49,7 @@ def test_a_session_that_nobody_watches_is_cancelled() -> None:
     env.wait(59.0)
     assert env.states() == ["running"]
     env.wait(2.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
     assert "session_orphaned" in env.notices
 
 
@@ -59,10 +59,10 @@ def test_watching_in_time_saves_a_session() -> None:
     env.wait(59.0)
     env.watch(ONE)
     env.wait(100.0)
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.lose(ONE)
     env.wait(61.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_unwatching_starts_the_clock_again() -> None:
@@ -71,7 +71,7 @@ def test_unwatching_starts_the_clock_again() -> None:
     env.watch(ONE)
     env.receive(ONE, WATCH, [JOB, False])
     env.wait(61.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_to_unwatch_once_more_puts_nothing_off() -> None:
@@ -82,7 +82,7 @@ def test_to_unwatch_once_more_puts_nothing_off() -> None:
     for _ in range(3):
         env.receive(ONE, WATCH, [JOB, False])
         env.wait(25.0)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_job_whose_client_went_before_it_had_brought_all_parts_is_cancelled_later() -> None:
@@ -93,15 +93,15 @@ def test_a_job_whose_client_went_before_it_had_brought_all_parts_is_cancelled_la
     env.wait(CONFIG.results_ttl_s - 1.0)
     env.submit(part(task(), first=1), OTHER_JOB, number=1, total=2)
     env.wait(CONFIG.results_ttl_s)
-    assert env.job().verdict == "cancelled"
-    assert env.job(OTHER_JOB).verdict == "", "it is whole, and may take as long as it likes"
+    assert env.job().end.verdict == "cancelled"
+    assert env.job(OTHER_JOB).end.verdict == "", "it is whole, and may take as long as it likes"
 
 
 def test_a_session_that_ended_is_no_orphan() -> None:
     env = SchedulerEnv()
     env.submit(bag(1, session=True), total=1)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.wait(100.0)
     assert "session_orphaned" not in env.notices
 
@@ -119,7 +119,7 @@ def test_cancel_stops_attempts_and_spreads() -> None:
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
     (given,) = env.take_given(1)
     env.ask("cancel", node=TWO, job=short(JOB))
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
     assert env.take_cancelled(given.node) == [(0, 1)]
     assert env.take(JOB_INTENT, ONE) == [[JOB, INTENT_CANCEL, 0], [JOB, INTENT_END, 3]]
     assert len(env.take(ANSWER, TWO)) == 1
@@ -134,13 +134,13 @@ def test_a_cancelled_job_stays_cancelled_for_the_next_leader() -> None:
     env.take(REPORT_WANTED)
     env.lead()
     env.join(ME)
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_cancel_without_any_part_is_no_success() -> None:
     env = SchedulerEnv()
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_CANCEL, 0])
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_an_ended_job_expires_and_leaves_a_tombstone() -> None:
@@ -185,7 +185,7 @@ def test_there_is_a_minute_to_fetch_results_for_which_there_is_no_memory() -> No
     env.submit(bag(1))
     env.done(*env.take_given(1))
     env.wait(59.0)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.wait(2.0)
     assert not env.core.jobs
 
@@ -197,7 +197,7 @@ def test_a_later_leader_knows_what_the_results_take() -> None:
     env.take(REPORT_WANTED)
     env.lead()
     env.join(ME)
-    assert env.job().kept_bytes == 3
+    assert env.job().end.kept_bytes == 3
     env.wait(61.0)
     assert not env.core.jobs
 
@@ -214,7 +214,7 @@ def test_results_stay_a_minute_with_a_leader_that_does_not_know_when_their_job_e
     env.lead()
     env.join(ME)
     env.wait(59.0)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.wait(2.0)
     assert not env.core.jobs
 

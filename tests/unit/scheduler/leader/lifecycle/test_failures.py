@@ -31,7 +31,7 @@ def test_a_task_that_kills_its_executors_is_given_up() -> None:
     for _ in range(3):
         (given,) = env.take_given(1)
         env.fail(given, failure_of("killed by signal 9", ERROR_EXECUTOR_DIED))
-    assert env.job().verdict == "failed"
+    assert env.job().end.verdict == "failed"
     failure = env.task(0).failure
     assert failure is not None
     assert failure.kind == ERROR_EXECUTOR_DIED
@@ -47,7 +47,7 @@ def test_the_executors_that_a_task_kills_are_on_different_nodes_where_there_are_
         nodes.append(given.node)
         env.fail(given, failure_of("killed by signal 9", ERROR_EXECUTOR_DIED))
     assert len(set(nodes)) == 3
-    assert env.job().reason.startswith("task t failed: given up: 3 executors that ran it died")
+    assert env.job().end.reason.startswith("task t failed: given up: 3 executors that ran it died")
 
 
 def test_what_fails_because_of_a_node_runs_elsewhere_and_is_no_retry() -> None:
@@ -59,14 +59,14 @@ def test_what_fails_because_of_a_node_runs_elsewhere_and_is_no_retry() -> None:
     (second,) = env.take_given(1)
     assert second.node != first.node
     env.done(second)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_where_every_node_is_at_fault_the_task_is_given_up_with_the_reason() -> None:
     env = SchedulerEnv(2)
     env.submit(bag(1))
     for _ in range(CONFIG.node_faults_max):
-        assert env.job().verdict == ""
+        assert env.job().end.verdict == ""
         env.wait(BACKOFF_MAX_S)
         env.fail(env.take_given(1)[0], failure_of("No space left", ERROR_NODE))
     failure = env.task(0).failure
@@ -93,7 +93,7 @@ def test_tasks_leave_a_node_that_cannot_build_their_environment_and_wait_for_a_b
         env.done(waiting.pop(0))
         waiting += env.take_given()
         assert ONE not in [given.node for given in waiting]
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert not env.core.dispatcher.workers[ONE].quarantine
 
 
@@ -107,7 +107,7 @@ def test_an_environment_that_no_node_can_build_fails_the_task_with_the_reason(no
         tried.append(given.node)
         env.fail(given, NO_WHEEL)
     assert len(set(tried)) == nodes
-    assert (env.job().verdict, env.task(0).failure) == ("failed", NO_WHEEL)
+    assert (env.job().end.verdict, env.task(0).failure) == ("failed", NO_WHEEL)
 
 
 @pytest.mark.parametrize("is_built_there", [False, True])
@@ -120,7 +120,7 @@ def test_tasks_that_no_node_can_build_wait_for_a_lost_one_that_has_run_their_job
     env.lose(ONE)
     env.wait(PAUSE_MAX_S)
     assert not env.take_given()
-    assert "is away" in env.job().stall
+    assert "is away" in env.job().pause.reason
     env.join(ONE)
     env.wait(5.0)
     (given,) = env.take_given(1)
@@ -129,7 +129,7 @@ def test_tasks_that_no_node_can_build_wait_for_a_lost_one_that_has_run_their_job
     else:
         env.fail(given, NO_WHEEL)
         env.fail(env.take_given(1)[0], NO_WHEEL)
-    assert env.job().verdict == ("done" if is_built_there else "failed")
+    assert env.job().end.verdict == ("done" if is_built_there else "failed")
 
 
 def test_a_task_for_one_node_waits_for_no_other():
@@ -140,7 +140,7 @@ def test_a_task_for_one_node_waits_for_no_other():
     env.lose(ONE)
     env.fail(own, NO_WHEEL)
     env.fail(next(given for given in env.take_given() if given.order.task == 0), NO_WHEEL)
-    assert env.job().verdict == "failed"
+    assert env.job().end.verdict == "failed"
 
 
 @pytest.mark.parametrize("has_started", [False, True])
@@ -155,7 +155,9 @@ def test_only_a_process_that_has_started_spends_restarts_on_its_environment(has_
     for _ in range(3):
         (given,) = env.take_given(1)
         env.fail(given, NO_WHEEL)
-    assert (env.job().verdict, env.task(0).failure) == (("", None) if has_started else ("failed", NO_WHEEL))
+    assert (env.job().end.verdict, env.task(0).failure) == (
+        ("", None) if has_started else ("failed", NO_WHEEL)
+    )
 
 
 def test_the_death_of_nodes_never_fails_a_task() -> None:
@@ -192,7 +194,7 @@ def test_a_task_that_takes_its_nodes_down_does_so_ever_more_rarely() -> None:
     assert len(set(lost[1:4])) == 3, "on others first"
     env.wait(PAUSE_MAX_S)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.job().told_reason() == ""
 
 
@@ -223,7 +225,7 @@ def test_a_task_that_takes_its_leaders_down_backs_off_too() -> None:
     env.done(*env.take_given(1))
     env.wait(3.0)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def service(created=1.0, namespace="service"):
@@ -253,7 +255,7 @@ def test_the_later_of_two_services_with_one_name_stays(namespace, second_created
     env.submit(service(1.0, namespace))
     env.submit(service(second_created, namespace), OTHER_JOB)
     env.wait(1.0)
-    living = {job for job in (JOB, OTHER_JOB) if not env.core.jobs[job].verdict}
+    living = {job for job in (JOB, OTHER_JOB) if not env.core.jobs[job].end.verdict}
     assert living == (
         {JOB, OTHER_JOB} if namespace == "actors" else {OTHER_JOB if second_created > 1 else JOB}
     )
@@ -266,7 +268,7 @@ def test_a_new_leader_still_says_why_a_job_failed() -> None:
     env.lead()
     env.join(ME)
     env.ask("job", job=JOB)
-    assert (env.job().verdict, env.job().reason) == ("failed", "task t failed: it broke")
+    assert (env.job().end.verdict, env.job().end.reason) == ("failed", "task t failed: it broke")
 
 
 def test_a_new_leader_goes_on_counting() -> None:
@@ -306,7 +308,7 @@ def test_only_the_first_tasks_after_a_takeover_cost_a_sync() -> None:
     restart(env)
     while given := env.take_given():
         env.done(*given)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert 0 < len([row for row in env.rows if row.table == "node_deaths"]) <= SUSPECTS_MAX
     assert len(env.records.facts_of(JOB)) == 4 * SUSPECTS_MAX
 
@@ -363,7 +365,7 @@ def test_deaths_and_errors_are_counted_apart() -> None:
     env.wait(0.1)
     env.fail(env.take_given(1)[0], failure_of("died", ERROR_EXECUTOR_DIED))
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_failure_told_twice_counts_once() -> None:

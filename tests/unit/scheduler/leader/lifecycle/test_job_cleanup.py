@@ -6,7 +6,7 @@ import pytest
 
 from swarm.core.effects import Message
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.jobs.job import VERDICTS
+from swarm.scheduler.jobs.state.end import VERDICTS
 from swarm.scheduler.leader.lifecycle.job_cleanup import crowded_out, finish_job
 from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.scheduler.placement.dispatch import Dispatcher
@@ -37,30 +37,30 @@ def finish(build: JobBuilder) -> list[object]:
     effects = finish_job(build.job, dispatcher, records, ME, [], 5.0)
     record = records.record(JOB)
     assert record is not None
-    assert VERDICTS[record.ended - 1] == build.job.verdict
+    assert VERDICTS[record.ended - 1] == build.job.end.verdict
     return [*effects, *dispatcher.take_effects()]
 
 
 def test_done() -> None:
     build = JobBuilder(bag(1))
     build.finish(0)
-    build.job.records = {ONE: Holding({0: True}, 0, 0)}
+    build.job.replicas.holdings[ONE] = Holding({0: True}, 0, 0)
     assert finish(build) == [Message(TWO, JOB_ENDED, [[JOB]])]
-    assert (build.job.verdict, build.job.ended_at) == ("done", 5.0)
+    assert (build.job.end.verdict, build.job.end.at) == ("done", 5.0)
 
 
 def test_failed() -> None:
     build = JobBuilder(bag(2))
     build.fail(0)
     finish(build)
-    assert build.job.verdict == "failed"
+    assert build.job.end.verdict == "failed"
 
 
 def test_a_session_with_failures_is_done() -> None:
     build = JobBuilder(bag(1, session=True))
     build.fail(0)
     finish(build)
-    assert build.job.verdict == "done"
+    assert build.job.end.verdict == "done"
 
 
 @pytest.mark.parametrize("done", [0, 1, 2])
@@ -70,7 +70,7 @@ def test_cancelled(done: int) -> None:
         build.finish(index)
     build.job.cancel("cancelled")
     finish(build)
-    assert build.job.verdict == "cancelled"
+    assert build.job.end.verdict == "cancelled"
 
 
 def test_what_was_complete_before_it_was_cancelled_is_done() -> None:
@@ -78,7 +78,7 @@ def test_what_was_complete_before_it_was_cancelled_is_done() -> None:
     build.finish(0)
     build.job.cancel("cancelled")
     finish(build)
-    assert build.job.verdict == "done"
+    assert build.job.end.verdict == "done"
 
 
 def test_a_job_ends_when_complete_and_once() -> None:
@@ -97,7 +97,7 @@ def test_the_bytes_of_the_client_stay_with_the_record_only() -> None:
         build.finish(index)
     build.task(0).holders = {ONE: True, TWO: True}
     build.task(1).holders = {ONE: True, TWO: True}
-    build.job.records = {ONE: Holding({0: True}, 0, 0)}
+    build.job.replicas.holdings[ONE] = Holding({0: True}, 0, 0)
     effects = finish(build)
     released = [
         effect for effect in effects if isinstance(effect, Message) and effect.kind == RELEASE_OBJECTS
@@ -114,15 +114,15 @@ def test_there_is_memory_for_the_results_of_the_latest_jobs() -> None:
     build, other = JobBuilder(bag(1)), JobBuilder(bag(1))
     build.finish(0)
     finish(build)
-    assert build.job.kept_bytes == len("0:0")
+    assert build.job.end.kept_bytes == len("0:0")
     jobs = {JOB: build.job, OTHER_JOB: other.job}
     assert crowded_out(jobs, config, 2**30) == []
     other.finish(0)
     finish(other)
-    other.job.ended_at += 1.0
+    other.job.end.at += 1.0
     assert crowded_out(jobs, config, 2**30) == [build.job]
     assert crowded_out(jobs, SchedulerConfig(ended_bytes_max=6), 2**30) == []
-    build.job.kept_bytes, other.job.kept_bytes = 5, 6
+    build.job.end.kept_bytes, other.job.end.kept_bytes = 5, 6
     assert crowded_out(jobs, config, 2**30) == [other.job], "what has no room at all takes none from others"
 
 
@@ -131,7 +131,7 @@ def test_there_is_memory_for_the_tasks_of_the_latest_jobs() -> None:
     counts = (101, 1, 150, 101, 301)
     jobs = {bytes([number]) * 10: JobBuilder(bag(count)).job for number, count in enumerate(counts)}
     for number, job in enumerate(jobs.values()):
-        job.verdict, job.ended_at = "cancelled", float(number)
+        job.end.verdict, job.end.at = "cancelled", float(number)
     config = SchedulerConfig(ended_tasks_max=300)
     first, few, second, third, last = jobs.values()
     assert crowded_out(jobs, config, 2**30) == [third, second, first], (

@@ -85,7 +85,7 @@ def test_attempts_under_way_are_adopted() -> None:
     env.take_given(0)
     assert env.states() == ["running", "running"]
     env.done(first, second)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_of_two_attempts_under_way_one_is_adopted() -> None:
@@ -254,7 +254,7 @@ def returning_with_the_end() -> SchedulerEnv:
 
 def test_a_job_is_not_shown_as_running_while_the_parts_of_its_end_are_fetched() -> None:
     env = returning_with_the_end()
-    assert env.job().updates == [], "a large record's would pile up, and go out in one step"
+    assert env.job().outbox.updates == [], "a large record's would pile up, and go out in one step"
     env.receive(ONE, RECORD_GIVE, [JOB, 1, 2, part(task(kept=True), first=1).to_wire()])
     env.wait(CONFIG.end_confirm_s)
     for watcher in (ME, ONE):
@@ -303,7 +303,7 @@ def test_questions_wait_for_the_end_of_the_collection() -> None:
     (answer,) = env.take(ANSWER, ONE)
     assert answer[1] is True
     env.pump()
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_job_known_by_an_offer_is_fetched() -> None:
@@ -312,7 +312,7 @@ def test_a_job_known_by_an_offer_is_fetched() -> None:
     assert env.take(RECORD_WANT, ONE) == [[[[JOB, [0]]]]]
     env.receive(ONE, RECORD_GIVE, [JOB, 0, 1, bag(1).to_wire()])
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_malformed_part_of_a_record_is_counted() -> None:
@@ -365,11 +365,11 @@ def test_a_cancel_of_a_job_that_was_done_changes_nothing_for_a_later_leader() ->
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
     env.done(*given)
     env.ask("cancel", job=JOB)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     new_leader(env)
     env.report(ME)
     env.report(ONE)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     env.take_given(0)
 
 
@@ -383,7 +383,7 @@ def test_a_cancel_counts_after_the_results_that_were_held_back() -> None:
     env.receive(ONE, JOB_INTENT, [JOB, INTENT_CANCEL, 0])
     env.receive(ONE, FACTS, [JOB, results])
     env.report(ONE)
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert env.states() == ["done", "done"]
 
 
@@ -392,9 +392,9 @@ def test_a_cancel_waits_for_the_part_and_the_results_that_come_with_it() -> None
     results = [Completion(0, 1, ONE, b"", 0.1, [output_of("x")], None).to_wire()]
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, True, 0]]])
     env.receive(ONE, FACTS, [JOB, results])
-    assert env.job().verdict == ""
+    assert env.job().end.verdict == ""
     env.receive(ONE, RECORD_GIVE, [JOB, 0, 1, bag(1).to_wire()])
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_a_cancel_ends_what_has_no_result() -> None:
@@ -403,16 +403,16 @@ def test_a_cancel_ends_what_has_no_result() -> None:
     env.receive(ONE, RECORD_GIVE, [JOB, 0, 1, bag(2).to_wire()])
     env.take_given(0)
     assert env.states() == ["cancelled", "cancelled"]
-    assert env.job().verdict == "cancelled"
+    assert env.job().end.verdict == "cancelled"
 
 
 def test_a_cancel_of_a_job_that_was_done_does_not_keep_lost_results_away() -> None:
     env = SchedulerEnv(2)
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, True, 1]]])
     env.receive(ONE, RECORD_GIVE, [JOB, 0, 1, bag(1).to_wire()])
-    assert env.job().verdict == "", "it was done, so it is computed again"
+    assert env.job().end.verdict == "", "it was done, so it is computed again"
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 # Facts that come early, late, or for strangers
@@ -429,7 +429,7 @@ def test_completions_before_their_part_wait_for_it() -> None:
     env.take_released(ME)
     env.submit(late, number=1, total=2)
     assert env.states() == ["done", "done"]
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_completions_of_unknown_jobs_are_kept_with_the_record() -> None:
@@ -438,7 +438,7 @@ def test_completions_of_unknown_jobs_are_kept_with_the_record() -> None:
     env.receive(ONE, COMPLETIONS, [[[OTHER_JOB, completion.to_wire()]]])
     assert env.core.pending.jobs() == [OTHER_JOB]
     env.submit(bag(1), job=OTHER_JOB)
-    assert env.job(OTHER_JOB).verdict == "done"
+    assert env.job(OTHER_JOB).end.verdict == "done"
 
 
 def test_an_old_fact_of_a_node_is_no_proof_that_it_has_the_bytes() -> None:
@@ -541,9 +541,9 @@ def test_large_parts_are_added_in_slices_while_other_jobs_run() -> None:
     env.submit(bag(35), total=2)
     env.submit(JobPart(35, {}, bag(35).tasks), number=1, total=2)
     env.submit(bag(1), OTHER_JOB)
-    assert env.job().task_count < 35
-    assert env.job(OTHER_JOB).task_count == 1
-    while not env.job().verdict:
+    assert env.job().counters.tasks < 35
+    assert env.job(OTHER_JOB).counters.tasks == 1
+    while not env.job().end.verdict:
         env.done(*env.take_given())
         env.wait(0.002)
     assert env.job().counts() == [70, 70, 0, 0]
@@ -562,7 +562,7 @@ def test_copies_are_adopted_in_slices() -> None:
     new_leader(env)
     env.report(ME, objects=copies)
     env.report(ONE)
-    while env.job().is_loading:
+    while env.job().pause.is_loading:
         waiting = len(env.core.pending.found(JOB))
         env.wait(0.0005)
         assert waiting - len(env.core.pending.found(JOB)) <= 5

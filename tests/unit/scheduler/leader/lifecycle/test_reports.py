@@ -34,7 +34,7 @@ def test_an_object_that_cannot_be_had_is_computed_again() -> None:
     assert env.states() == ["running", "waiting"]
     env.done(again, is_large=True)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
 
 
 def test_what_others_cannot_get_from_a_silent_node_is_made_elsewhere() -> None:
@@ -49,7 +49,7 @@ def test_what_others_cannot_get_from_a_silent_node_is_made_elsewhere() -> None:
     assert again.node != ME
     env.done(again, is_large=True)
     env.done(*env.take_given(1))
-    assert env.job().verdict == "done"
+    assert env.job().end.verdict == "done"
     assert (0, 0) in env.take_released(ME), "it may have the output all the same"
 
 

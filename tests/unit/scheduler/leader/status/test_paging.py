@@ -62,7 +62,7 @@ def ended():
     env = leader_of(specs, on_error="continue")
     run(env, failing=[7, 140])
     env.wait(0.5)
-    assert (env.job().verdict, env.job().tasks.packed_count) == ("failed", COUNT)
+    assert (env.job().end.verdict, env.job().tasks.packed_count) == ("failed", COUNT)
     return env
 
 
@@ -117,7 +117,7 @@ def test_a_new_watcher_is_told_all_in_slices_and_the_end_last():
         build.accept(index, build.success(index))
     watches.watch(JOB, ONE)
     watches.tell_whole(build.job, ONE)
-    build.job.verdict, build.job.updates = "done", []
+    build.job.end.verdict, build.job.outbox.updates = "done", []
     watches.tell_news(build.job, 0.0)
     for now in (0.0, 0.0, 1.0):
         watches.tell_owed({}, now)
@@ -138,7 +138,7 @@ def test_a_failure_spreads_in_slices(shape):
     env = leader_of(specs, on_error="continue")
     env.fail(env.take_given()[0])
     env.wait(1.0)
-    assert (env.job().verdict, env.job().failed) == ("failed", COUNT + 1)
+    assert (env.job().end.verdict, env.job().counters.failed) == ("failed", COUNT + 1)
     assert env.most <= STEP_MAX
 
 
@@ -147,7 +147,7 @@ def test_dependents_become_ready_in_slices_and_wait_again_when_their_input_is_lo
     (first,) = env.take_given()
     env.done(first, is_large=True)
     env.wait(0.05)
-    assert 0 < env.job().ready_count + env.job().running < COUNT // 2
+    assert 0 < env.job().counters.ready + env.job().counters.running < COUNT // 2
     env.lose(first.node)
     for one in env.take_given():
         env.retracted(one.node, [(JOB, *one.key[1:])])
@@ -156,17 +156,21 @@ def test_dependents_become_ready_in_slices_and_wait_again_when_their_input_is_lo
     assert "ready" not in env.states()[1:]
     env.done(next(one for one in env.take_given() if one.order.task == 0), is_large=True)
     env.wait(1.0)
-    assert env.job().ready_count + env.job().running == COUNT
+    assert env.job().counters.ready + env.job().counters.running == COUNT
 
 
 def test_a_cancel_reads_neither_the_finished_nor_the_waiting_tasks():
     env = leader_of([*[task() for _ in range(100)], *[task(index, 99) for index in range(99)]])
-    while env.job().done < 99:
+    while env.job().counters.done < 99:
         env.done(*[one for one in env.take_given() if one.order.task < 99])
     env.most = 0
     env.ask("cancel", job=JOB)
     env.wait(1.0)
-    assert (env.job().verdict, env.job().done, env.job().cancelled) == ("cancelled", 99, 100)
+    assert (env.job().end.verdict, env.job().counters.done, env.job().counters.cancelled) == (
+        "cancelled",
+        99,
+        100,
+    )
     assert env.most <= STEP_MAX
 
 
@@ -176,10 +180,10 @@ def test_a_new_leader_reads_failures_page_by_page():
     new_leader(env)
     for node in (ME, ONE):
         env.report(node)
-    while env.job().is_loading:
+    while env.job().pause.is_loading:
         assert not env.core.pending.has(JOB)
         env.wait(0.001)
-    assert env.job().failed == 20
+    assert env.job().counters.failed == 20
 
 
 def test_waiting_tasks_are_released_unread():
@@ -194,12 +198,12 @@ def test_a_checkpoint_reads_only_the_tasks_that_stay():
     run(env, failing=[7])
     for worker in env.core.dispatcher.workers.values():
         worker.level = LEVEL
-    counts, attempts, env.most = env.job().counts(), env.job().attempts, 0
+    counts, attempts, env.most = env.job().counts(), env.job().counters.attempts, 0
     env.ask("checkpoint", session=JOB, after=-1)
     ((_, _, answer),) = env.take(ANSWER)
     env.submit(part(first=COUNT, checkpoint=answer["checkpoint"]), number=COUNT // 25, total=0)
     assert env.job().tasks.indexes() == [3]
-    assert (env.job().counts(), env.job().attempts) == (counts, attempts)
+    assert (env.job().counts(), env.job().counters.attempts) == (counts, attempts)
     assert env.most <= STEP_MAX
 
 

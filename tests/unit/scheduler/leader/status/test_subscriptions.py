@@ -84,15 +84,15 @@ def test_without_watchers_news_are_forgotten() -> None:
     build.finish(0)
     watches.tell_news(build.job, 0.0)
     assert watches.take_effects() == []
-    assert build.job.updates == []
-    assert not build.job.changed
+    assert build.job.outbox.updates == []
+    assert not build.job.outbox.has_changed
 
 
 def test_large_states_come_in_pieces_and_the_last_has_the_verdict() -> None:
     build = JobBuilder(bag(ROWS_MAX + 1))
     for index in range(ROWS_MAX + 1):
         build.job.accept_success(build.task(index), build.success(index), True)
-    build.job.verdict = "done"
+    build.job.end.verdict = "done"
     watches = Watches(1000)
     watches.tell_whole(build.job, ONE)
     first, last = updates(watches)
@@ -189,14 +189,14 @@ def test_the_summary() -> None:
         "duplicates": 0,
         "unsure": 0,
     }
-    build.job.verdict, build.job.ended_at = "done", 1.0
+    build.job.end.verdict, build.job.end.at = "done", 1.0
     assert summary_of(build.job, 2.5)["wall_s"] == 1.0
 
 
 def test_the_details_have_a_row_for_each_task() -> None:
     build = JobBuilder(part(data(), call(0, name="f"), task(1), on_error="continue"))
     build.start(1, ONE)
-    build.job.records[ME] = Holding({0: True}, 0, 0)
+    build.job.replicas.holdings[ME] = Holding({0: True}, 0, 0)
     details = details_of(build.job, 0.0, {ONE: "one", ME: "me"})
     assert details["records"] == ["me"]
     assert details["tasks_detail"] == [
@@ -309,7 +309,7 @@ def test_mere_counts_are_told_ten_times_a_second_and_everything_else_at_once() -
     given = env.take_given()
 
     def finish_until(count: int) -> None:
-        while env.job().done < count:
+        while env.job().counters.done < count:
             env.done(given.pop(0))
             given.extend(env.take_given())
 

@@ -1,0 +1,1 @@
+"""The state of a `Job`, in one small class for each concern."""
