@@ -52,7 +52,9 @@ def node_first(method: Callable[..., T]) -> Callable[..., T]:
 
     @functools.wraps(method)
     def call(self: Any, *args: Any, **kwargs: Any) -> T:
-        is_timeout = not args or (isinstance(args[0], Real | None) and args[0] not in self.job.builder.nodes)
+        is_timeout = not args or (
+            isinstance(args[0], Real | None) and args[0] not in self.job.builder.graph.nodes
+        )
         if not is_timeout and "node" not in kwargs:
             return method(self, *args[1:], node=args[0], **kwargs)
         return method(self, *args, **kwargs)
@@ -75,7 +77,7 @@ class GraphJob:
         self.mesh = mesh
         self._is_told = False
         job.unretrieved.keep_only(lambda _task: False)  # to be another task's input is not to be read
-        if is_notebook() and not job.builder.is_detached:  # as Ctrl-C ends the graphs of a program
+        if is_notebook() and not job.is_detached:  # as Ctrl-C ends the graphs of a program
             cells().on_interrupt.append(self._cancel_for_cell)
 
     @property
@@ -162,11 +164,11 @@ class GraphJob:
             GraphError: the job has no such node, or its result was not kept and is gone.
             TimeoutError: not done in time.
         """
-        nodes = self.job.builder.nodes
+        nodes = self.job.builder.graph.nodes
         if node is None:
             found = self.results(timeout)
             return next(iter(found.values())) if len(found) == 1 else found
-        node, *others = self.job.builder.aliases.get(node, [node])
+        node, *others = self.job.builder.graph.aliases.get(node, [node])
         if others:
             raise GraphError(f"{len(others) + 1} tasks call that function; pass one, or a name like {node!r}")
         if node not in nodes:
@@ -206,15 +208,15 @@ class GraphJob:
         return job_html(self.job.job, self.mesh.call)
 
     def _value(self, future: Future[Any]) -> Any:
-        names = self.job.builder.output_names(future.task)
+        names = self.job.builder.names.outputs_of(future.task)
         if len(names) < 2:
             return future.result()
         return _combined(names, [future[name].result() for name in names])
 
     def _unkept_value(self, node: Hashable) -> Any:
         builder = self.job.builder
-        task = builder.nodes[node]
-        names = builder.output_names(task)
+        task = builder.graph.nodes[node]
+        names = builder.names.outputs_of(task)
         outputs = range(1 if self.job.is_sliced(task) else len(names) or 1)  # slices load as one list
         failures = self.job.failures
         if error := failures.get(task) or failures.get(-1):  # the whole job's, as a missing edge
@@ -222,7 +224,7 @@ class GraphJob:
             raise fresh(error)
         with contextlib.suppress(Refused):
             if (
-                builder.task_name(task)[-1:] != "]" or node not in builder.fan_outs
+                builder.task_name(task)[-1:] != "]" or node not in builder.graph.fan_outs
             ):  # else it has no collector
                 values = [
                     load_value(*self.mesh.fetch_output(self.job.job, task, output)) for output in outputs

@@ -233,7 +233,7 @@ class Mesh:
         """Give the work that is submitted next the current folder, which the program may have changed."""
         if self._folder.follows and (environment := self._folder.current()) is not self.environment:
             self.environment = self._folder.environment = environment
-            self._jobs.current().builder.use_environment(environment)
+            self._jobs.current().builder.setup.use_environment(environment)
 
     def _folder_layers(self, environment: bytes) -> list[Data]:
         """Return what this script or task has written, for a task that is submitted now."""
@@ -300,7 +300,7 @@ class Mesh:
         is_asked = tasks[0].options.reuse_s > 0  # else only some tasks in their arguments ask
         run = self.run_graph(_Calls(tasks), on_error="continue", reuse=is_asked)
         self._jobs.of_calls.add(run.job)
-        return [run.futures[run.job.builder.aliases[task][0]] for task in tasks]
+        return [run.futures[run.job.builder.graph.aliases[task][0]] for task in tasks]
 
     def map(
         self, function: Callable[..., Any], /, *iterables: Iterable[Any], **options: Any
@@ -395,15 +395,16 @@ class Mesh:
             self._prepare_to_leave(detach)
         more = {ALONE: True} if is_alone else caller()
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
-        job.builder.is_detached = is_alone
+        job.is_detached = is_alone
         job.is_graph = True
         job.is_of_calls = is_of_calls
-        job.builder.aliases = aliases_of(graph)
+        job.builder.graph.aliases = aliases_of(graph)
         keep = [*nodes_named(roots if targets is None else targets, graph), *nodes_named(keep, graph)]
         chosen = {} if targets is None else dict.fromkeys(keep)
         if targets is not None and not chosen:
             raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
-        job.builder.is_named, self.following.may_leave = id is not None, True
+        job.builder.setup.is_named = id is not None
+        self.following.may_leave = True
         if reuse is None:
             reuse = id is None and self._folder.project.reuse
         if isinstance(reuse, str):
@@ -443,7 +444,7 @@ class Mesh:
             return add_graph(job, plan, keep, defaults)
         from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
 
-        if not job.builder.is_named and any(task.fans_out() for task in plan.tasks):
+        if not job.builder.setup.is_named and any(task.fans_out() for task in plan.tasks):
             self.allow_groups(job)  # each task behind a fan-out needs all its items
         return add_graph_with_files(self, job, self._own_folder, plan, keep, defaults)
 
@@ -460,7 +461,7 @@ class Mesh:
     ) -> GraphReuse | None:
         """Prepare the empty job of a graph; return what gives it earlier results, if it may have any."""
         is_asked = reuse or dry_run or bool(forced)
-        if job.builder.is_named:  # its id follows from its content, on any mesh
+        if job.builder.setup.is_named:  # its id follows from its content, on any mesh
             if is_asked:
                 raise ConfigError(
                     "id= returns the earlier job as a whole; leave out id, or reuse, rerun and dry_run"
@@ -518,8 +519,8 @@ class Mesh:
         self._follow_folder()
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         if not workspace:
-            job.builder.environment = self._folder.without_saving()
-            job.builder.shares_folder = False
+            job.builder.setup.use_environment(self._folder.without_saving())
+            job.builder.files.leave_folder()
         elif not (detached or owner or auxiliary):
             self._folder.take_files_of(job)
         return self._jobs.open(job)
@@ -1018,8 +1019,9 @@ class Mesh:
 
     def allow_groups(self, job: ClientJob) -> None:
         """Let a job use groups, slices and packs unasked, which makes its tasks depend on the mesh."""
-        job.builder.mesh_level = lambda: self.engine.session.mesh_level
-        job.builder.memory_free = lambda: self.engine.session.memory_free
+        job.builder.link.depend_on_mesh(
+            level=lambda: self.engine.session.mesh_level, memory_free=lambda: self.engine.session.memory_free
+        )
 
     def start_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Send a job and follow it; with output when somebody else shows it, or this mesh does."""
@@ -1038,7 +1040,7 @@ def _pickling_of(job: ClientJob) -> contextlib.AbstractContextManager[None]:
     """Return the block in which a graph without reuse is built. An id must not depend on unused variables."""
     from swarm.client.reuse.graph_pickling import GraphPickling  # it loads cloudpickle
 
-    return contextlib.nullcontext() if job.builder.is_named else GraphPickling().active()
+    return contextlib.nullcontext() if job.builder.setup.is_named else GraphPickling().active()
 
 
 def session_name(name: str) -> str:

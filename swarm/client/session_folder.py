@@ -102,8 +102,8 @@ class SessionFolder:
         if self.own is not None and self._takes_layers:
             from swarm.client.jobs.returned_files import ReturnedFiles
 
-            job.builder.is_checkpointed = False
-            job.builder.returned = ReturnedFiles(job, self.own)
+            job.builder.retention.stop_checkpoints()
+            job.builder.files.returned = ReturnedFiles(job, self.own)
 
     def as_now(self) -> contextlib.AbstractContextManager[None]:
         """Return a block whose tasks see the folder as it is now."""

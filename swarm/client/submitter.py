@@ -240,7 +240,7 @@ class Submitter:
             return None
         if password_position(function) < sys.maxsize:
             return None  # its calls pass that by name
-        if (job.writes or job.builder.returned) and options.retries:
+        if (job.writes or job.builder.files.returned) and options.retries:
             return None  # a range succeeds with the files of a call that fails in it
         options = pinned_to_python(options, python) if python else options
         array = ArrayTask(job, self.target, data, head[-1].task_name(), options)

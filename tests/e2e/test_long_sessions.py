@@ -8,7 +8,7 @@ import pytest
 
 import swarm
 from swarm.client.connection import backlog
-from swarm.client.jobs.building import builder
+from swarm.client.jobs.building import pending
 
 LARGE = 300_000
 
@@ -74,7 +74,7 @@ def test_old_futures_and_a_chain_outlive_checkpoints_and_the_leader():
 
 @pytest.mark.slow
 def test_submission_waits_for_a_mesh_that_is_short_of_memory(monkeypatch):
-    monkeypatch.setattr(builder, "PENDING_COUNT_MAX", 20)
+    monkeypatch.setattr(pending, "PENDING_COUNT_MAX", 20)
     with swarm.local(nodes=1, cores=1) as mesh:
         first = mesh.submit(same, 0)
         first.result()

@@ -223,7 +223,7 @@ found = [call(closure(os.urandom(3 << 20))) for _ in range(20)]
 """
     found = script(source)
     assert max(found) - found[0] < 40
-    assert len(mesh._jobs.current().builder._function_data._entries) == 4
+    assert len(mesh._jobs.current().builder._data._functions._entries) == 4
     assert mesh._jobs.current().builder.snapshots._size <= snapshots.CACHE_BYTES_MAX
 
 

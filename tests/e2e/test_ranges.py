@@ -301,7 +301,7 @@ def test_a_queued_range_keeps_back_no_later_task(mesh, tmp_path, monkeypatch):
     hogs = []
     futures = mesh.map(logged(tmp_path), rows())
     total = mesh.submit(sum, futures[1000:])
-    until(lambda: not total.job.builder.has_pending())
+    until(lambda: not total.job.builder.pending.tasks)
     for hog in hogs:
         mesh.cancel(hog)
     assert total.result(WAIT_S) == sum(range(1000, 1200))

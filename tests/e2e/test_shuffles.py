@@ -11,6 +11,7 @@ import pytest
 
 import swarm
 from swarm.client.jobs.building.builder import JobBuilder
+from swarm.client.jobs.building.pending import PendingTasks
 from swarm.core.errors import ConfigError, GraphError
 from swarm.shuffle import group
 from tests.mesh_processes import wait_for
@@ -255,12 +256,12 @@ def test_a_value_that_a_round_passes_to_every_part_is_sent_once_and_each_call_ha
         shared[0] += part
         return shared[0], len(shared)
 
-    sizes, append = [], JobBuilder._append
+    sizes, append = [], PendingTasks.append
     parts = [mesh.submit(abs, number) for number in range(8)]
     monkeypatch.setattr(
-        JobBuilder,
-        "_append",
-        lambda job, task, **more: sizes.append(len(task.payload)) or append(job, task, **more),
+        PendingTasks,
+        "append",
+        lambda pending, index, task: sizes.append(len(task.payload)) or append(pending, index, task),
     )
     for _ in range(2):  # the first round shows that there are rounds
         sizes.clear()

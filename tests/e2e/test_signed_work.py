@@ -103,7 +103,7 @@ def test_altered_work_is_refused_and_goes_to_a_node_that_accepts_it(site):
         futures = [
             job.builder.add_task(swarm.program(["echo", "good"], tags=tags)) for tags in [STRICT, *[()] * 8]
         ]
-        for task in job.builder._pending:
+        for task in job.builder.pending.tasks:
             task.payload = task.payload.replace(b"good", b"evil")
         job.is_complete = True
         mesh.start_job(job)

@@ -78,7 +78,7 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     )
     job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
-    if job.builder.templates:  # each stands for its items
+    if job.builder.graph.templates:  # each stands for its items
         job.builder.change_options(lambda options: without_marks(options, options.tolerated))
     tasks: list[TaskSpec] = []
     while (part := job.builder.take_part()) is not None:

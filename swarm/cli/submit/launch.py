@@ -111,9 +111,9 @@ def launch(work: Work, args: JobArguments) -> int:
             more={"in_order": True} if work.is_map else None,
         )
         _note_origins(job, work, args)
-        job.builder.is_detached = args.is_detached
-        job.is_awaited = not job.builder.is_detached
-        job.builder.is_named = bool(args.idempotency_key)
+        job.is_detached = args.is_detached
+        job.is_awaited = not job.is_detached
+        job.builder.setup.is_named = bool(args.idempotency_key)
         opened.following.may_leave = args.is_detached
         if args.workspace:
             job.meta["has_workspace"] = True
@@ -199,7 +199,9 @@ def _name(opened: Mesh, job: ClientJob, work: Work, key: str, submitter: Submitt
 def _delivery(work: Work, args: JobArguments, job: ClientJob, kept: Kept) -> Delivery:
     keys = {one.task: str(key) for key, one in kept.items()}
     tasks = job.table.bare if work.is_map else keys
-    names = _ByTask(tasks, lambda task: (keys.get(task, job.task_name(task)), job.builder.output_names(task)))
+    names = _ByTask(
+        tasks, lambda task: (keys.get(task, job.task_name(task)), job.builder.names.outputs_of(task))
+    )
     is_quiet = args.output is not None and len(kept) > 1
     delivery = Delivery(
         args.save,

@@ -49,8 +49,8 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
 
     def fill(job: ClientJob) -> Kept:
         nonlocal reuse
-        job.builder.environment = packed_environment(environment)
-        if job.engine is not None and not job.builder.is_named:
+        job.builder.setup.use_environment(packed_environment(environment))
+        if job.engine is not None and not job.builder.setup.is_named:
             reuse = GraphReuse(job.mesh, job, "", args.reuse, list(args.rerun), args.dry_run, saved)
         steps = Steps(job, workspace, not args.unchecked, has_home=True)
         with reuse.pickling if reuse else contextlib.nullcontext():

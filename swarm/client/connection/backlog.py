@@ -1,6 +1,6 @@
 """Back-pressure: a session has only as much unfinished work in the mesh as the nodes have memory for.
 
-The rest waits in the client, whose `submit` blocks when too much does (`swarm.client.jobs.building.builder`).
+The rest waits in the client, whose `submit` blocks when too much does (`swarm.client.jobs.building.pending`).
 A full backlog still lets one task through every second: those in the mesh may be waiting for a later one.
 """
 

@@ -63,13 +63,15 @@ class Checkpoints:
     async def make_due(self, jobs: list[ClientJob]) -> bool:
         """Ask for a checkpoint of each session that has moved on; return whether any was submitted."""
         parts = [job.checkpoint_part for job in jobs]
-        due = [job for job in jobs if job.builder.is_checkpointed and job.builder.weight >= WEIGHT_MIN]
+        due = [
+            job for job in jobs if job.builder.retention.is_checkpointed and job.builder.weight >= WEIGHT_MIN
+        ]
         self._asked = {job.job: self._asked.get(job.job, (None, 0.0)) for job in due}
         for job in due:
             now = trio.current_time()
             _, done, failed, _ = job.counts
             is_waiting = job.checkpoint_part >= 0 and done + failed < job.builder.run_count
-            state = (done + failed, job.builder.released_count, now // AGAIN_S if is_waiting else 0)
+            state = (done + failed, job.builder.retention.released_count, now // AGAIN_S if is_waiting else 0)
             before, again_at = self._asked[job.job]
             if state != before and now >= again_at and _is_open(job):
                 try:

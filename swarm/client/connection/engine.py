@@ -281,10 +281,12 @@ class Engine:
         current.own_work.is_unrecorded |= ALONE in job.meta or not (job.is_graph or job.is_quiet())
         if job.meta.get("session") is True:
             self._backlogs[job.job] = Backlog()
-            job.builder.hurry = self._hurry
-            if job.builder.is_checkpointed and "owner" not in job.meta and META_KEY not in job.meta:
-                job.builder.durability_of = functools.partial(self._loans.choose, Durability.SESSION, None)
-                job.builder.may_lend = self._loans.may_lend_calls
+            job.builder.link.hurry = self._hurry
+            if job.builder.retention.is_checkpointed and "owner" not in job.meta and META_KEY not in job.meta:
+                job.builder.link.durability_of = functools.partial(
+                    self._loans.choose, Durability.SESSION, None
+                )
+                job.builder.link.may_lend = self._loans.may_lend_calls
         return True
 
     def lend_to(self, job: ClientJob, written: Path | None = None) -> None:
@@ -292,7 +294,7 @@ class Engine:
 
         Files below the absolute path `written` are replicated all the same, since results may replace them.
         """
-        job.builder.durability_of = functools.partial(self._loans.choose, Durability.LENT, written)
+        job.builder.link.durability_of = functools.partial(self._loans.choose, Durability.LENT, written)
 
     def local_nodes(self) -> list[bytes]:
         """Return the ids of the members that run on this host."""
@@ -372,7 +374,7 @@ class Engine:
         return [job for job in self._jobs.values() if not job.is_finished() and not self._is_accepted(job)]
 
     def _is_accepted(self, job: ClientJob) -> bool:
-        return not job.builder.has_pending() and not self.session.unacknowledged_count(job.job)
+        return not job.builder.pending.tasks and not self.session.unacknowledged_count(job.job)
 
     async def wait_accepted(self, job: ClientJob) -> None:
         """Wait until every part of a complete job is on the disks of its keepers, or the job has ended."""
@@ -726,14 +728,14 @@ class Engine:
             is_held = self._is_urgent = False
         may_release = trio.current_time() >= self._release_at
         for job in list(self._jobs.values()):
-            if job.job in self._sought or (is_held and job.builder.pending_count() < PART_TASKS_MAX):
+            if job.job in self._sought or (is_held and len(job.builder.pending.tasks) < PART_TASKS_MAX):
                 continue
             while (part := self._take_part(job)) is not None:
                 self._old_nodes.check(job.builder.level)
                 self.session.submit(job.job, part)
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
-                if is_held and job.builder.pending_count() < PART_TASKS_MAX:
+                if is_held and len(job.builder.pending.tasks) < PART_TASKS_MAX:
                     break
             if may_release and (released := self._take_released(job)):
                 self.session.release(job.job, released, job.builder.parts_taken)
@@ -753,7 +755,7 @@ class Engine:
 
     def _take_part(self, job: ClientJob) -> Part | None:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
-        if not job.builder.has_pending() or not self.session.has_room_for_part(job.job):
+        if not job.builder.pending.tasks or not self.session.has_room_for_part(job.job):
             return None
         if not job.builder.parts_taken and self._old_nodes.refuses(functools.partial(self._end_unsent, job)):
             self._jobs.pop(job.job, None)

@@ -27,7 +27,7 @@ def name_work(job: ClientJob, word: object, keep: Sequence[Hashable] = ()) -> No
         raise ConfigError(f"the id is any word that is not empty, not {shown(word)}")
     about = f"{checked_text(word, 'the id')}\0{job.meta['name']}\0{job.meta['priority']}\0"
     if keep:
-        about += f"{sorted({job.builder.nodes[key] for key in keep})}\0"
+        about += f"{sorted({job.builder.graph.nodes[key] for key in keep})}\0"
     if job.meta["on_error"] != "fail":
         about += f"{job.meta['on_error']}\0"
     if "keep_s" in job.meta:

@@ -60,7 +60,7 @@ def leave_when_served(engine: Engine, job: ClientJob) -> None:
 
 def _awaits_found(job: ClientJob) -> bool:
     """Return whether a task that a script has found in an earlier attempt's session has yet to end."""
-    runs = job.builder.found_runs
+    runs = job.builder.recording.found_runs
     while runs and (job.table.has_outcome(runs[-1]) or job.table.is_given_up(runs[-1])):
         runs.pop()
     return bool(runs)
@@ -103,7 +103,7 @@ async def close_job(engine: Engine, job: ClientJob) -> None:
         if job.error is not None:
             raise job.error
     job.is_complete = True
-    while job.builder.has_pending() and not job.is_finished():
+    while job.builder.pending.tasks and not job.is_finished():
         engine.wake()
         await trio.sleep(0.005)
     if not job.builder.parts_taken or job.is_finished():

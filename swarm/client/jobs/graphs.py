@@ -167,8 +167,8 @@ def add_graph(
     held: list[Future[Any]] = []
     builder = job.builder
     builder.guard.order_by(plan.graph)
-    builder.snapshots.is_attended = job.is_graph and not builder.is_detached
-    if builder.is_detached:
+    builder.snapshots.is_attended = job.is_graph and not job.is_detached
+    if job.is_detached:
         _forbid_shared_state(job, plan)
     batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
@@ -180,7 +180,7 @@ def add_graph(
             key = graph_task.key
             built, waits, item = _linked(job, graph_task, node_work, works, fan_outs)
             is_kept = graph_task.is_sink or key in wanted
-            builder.may_slice = not (graph_task.is_replay() or is_kept or allows_failure or fan_outs)
+            builder.next.may_slice = not (graph_task.is_replay() or is_kept or allows_failure or fan_outs)
             try:
                 future = (
                     steps.add(graph_task, built, waits, is_kept, fan_outs, item)
@@ -189,7 +189,7 @@ def add_graph(
                 )
             except TypeError as error:  # the arguments do not fit the function
                 raise GraphError(f"task {key!r}: {error}") from None
-            builder.nodes[key] = future.task
+            builder.graph.nodes[key] = future.task
             held.append(future)
             built.future = None
             work = graph_task.attributes.get("task")
@@ -206,7 +206,7 @@ def add_graph(
             fan_outs.finish()
     if wanted:
         raise GraphError(f"keep names {next(iter(wanted))!r}, which is no node of the graph")
-    builder.tolerated = set()
+    builder.next.tolerated = set()
     _describe(job, plan, allows_failure)
     if steps is not None:
         steps.finish()
@@ -248,8 +248,12 @@ def _linked(
     builder = job.builder
     if fan_outs is None or task.is_replay():
         needs = () if task.is_replay() else task.edges
-        builder.tolerated = _tolerated_tasks(job, task)
-        return work, tuple([(index, 0) for edge in needs for index in builder.tasks_of(edge.source)]), -1
+        builder.next.tolerated = _tolerated_tasks(job, task)
+        return (
+            work,
+            tuple([(index, 0) for edge in needs for index in builder.graph.tasks_of(edge.source)]),
+            -1,
+        )
     _tolerated_tasks(job, task)
     used = nodes_used(work, works)
     with naming_task(task.key):
@@ -281,7 +285,7 @@ def _own_defaults(plan: GraphPlan) -> dict[str, Any]:
 
 def _tolerated_tasks(job: ClientJob, task: GraphTask) -> set[int]:
     sources = [edge.source for edge in task.edges if edge.allows_failure]
-    tolerated = {index for source in sources for index in job.builder.tasks_of(source)}
+    tolerated = {index for source in sources for index in job.builder.graph.tasks_of(source)}
     if any(map(job.is_sliced, tolerated)):
         raise GraphError(f"task {task.key!r}: allow_failure does not go with slices=; use outputs= instead")
     return tolerated

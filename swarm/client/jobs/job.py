@@ -12,15 +12,20 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.building.groups import slice_outcomes
+from swarm.client.jobs.building.mesh_link import MeshLink
+from swarm.client.jobs.building.task_files import TaskFiles
+from swarm.client.jobs.building.task_setup import Surroundings
 from swarm.client.jobs.events import ItemFeed, TaskNews
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.notices.left_out import LeftOut
+from swarm.client.jobs.notices.stall_notice import Standstill
 from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
 from swarm.client.jobs.task_errors import error_of, unsaved_error
 from swarm.client.progress import is_wanted
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
+from swarm.client.specs.pickling.snapshots import Snapshots
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled, TaskError, TaskFailed
 from swarm.core.ids import JobId, short
@@ -153,6 +158,7 @@ class ClientJob(FutureSource):
         standstill: says on stderr why it stands still.
         left_out: says there which nodes cannot run its tasks.
         is_awaited: whether this client stays until it has ended, although it is no session.
+        is_detached: whether its tasks have to do without this client, even while it is connected.
         is_graph: whether a program has submitted it whole, and may or may not wait for it.
         is_named: whether its id follows from its content.
         wants_progress: whether its subscription asks for the reports that become `news.report`.
@@ -169,23 +175,12 @@ class ClientJob(FutureSource):
         self.job = job
         self.meta: Final = dict(meta)
         self.table: Final = FutureTable()
-        self.builder: Final = JobBuilder(self, self.meta, self.table, owner.wake)
-        self.builder.environment = owner.environment
-        self.builder.shares_folder = getattr(owner, "has_folder", False)
-        self.builder.list_nodes = getattr(owner, "nodes", list)  # a dry run has no mesh
-        self.builder.sent_modules = getattr(owner, "sent_modules", self.builder.sent_modules)
+        self.builder: Final = self._make_builder(owner)
         self.engine: Final = getattr(owner, "engine", None)
-        self.builder.following = getattr(owner, "following", None)
-        self.builder.settings = getattr(owner, "shell_settings", None)
-        if getattr(owner, "_own_folder", None) is not None:
-            self.builder.folder_layers = getattr(owner, "_folder_layers", None)
-        self.builder.expect_writes = self._expect_writes
         self.writes: tuple[SessionFiles, str] | None = None
         self.is_awaited = self.is_graph = self.is_named = False
+        self.is_detached = False
         self.wants_progress = not meta.get("session") and is_wanted()
-        self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
-        self.builder.snapshots.shows_output = owner.shows_output
-        self.builder.snapshots.is_attended = meta.get("session") is not False and "owner" not in meta
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}
         self.state = "waiting"
         self.counts = (0, 0, 0, 0)
@@ -199,7 +194,7 @@ class ClientJob(FutureSource):
         self.on_stdout: Callable[[int, int, bytes], object] | None = None
         self.unretrieved: Final = UnretrievedErrors()
         self.news: Final = TaskNews()
-        self.standstill: Final = self.builder.standstill
+        self.standstill: Final = Standstill()
         self.left_out: Final = LeftOut()
         self.error: SwarmError | None = None
         self.files: FileGate | None = None
@@ -213,6 +208,32 @@ class ClientJob(FutureSource):
         self._failed_on: dict[int, tuple[int, bytes]] = {}
         self._printed: dict[tuple[int, int, int, bytes], Printed] = {}
         self._is_asking = False
+
+    def _make_builder(self, owner: Owner) -> JobBuilder:
+        """Return the builder, with what the owner has of a mesh; that of a dry run has none."""
+        snapshots = Snapshots()
+        snapshots.shows_output = owner.shows_output
+        snapshots.is_attended = self.meta.get("session") is not False and "owner" not in self.meta
+        has_own_folder = getattr(owner, "_own_folder", None) is not None
+        return JobBuilder(
+            self,
+            self.meta,
+            self.table,
+            link=MeshLink(getattr(owner, "nodes", list), owner.wake),
+            surroundings=Surroundings(
+                environment=owner.environment,
+                following=getattr(owner, "following", None),
+                settings=getattr(owner, "shell_settings", None),
+                sent_modules=getattr(owner, "sent_modules", lambda _environment: None),
+            ),
+            files=TaskFiles(
+                shares_folder=getattr(owner, "has_folder", False),
+                folder_layers=getattr(owner, "_folder_layers", None) if has_own_folder else None,
+            ),
+            signer=owner.signing_key and owner.signing_key.job_signer(),
+            snapshots=snapshots,
+            expect_writes=self._expect_writes,
+        )
 
     def drop(self, future: Future[Any]) -> None:
         """Handle the loss of a future; any thread, no lock."""
@@ -352,7 +373,8 @@ class ClientJob(FutureSource):
     def rename(self, job: JobId) -> None:
         """Give the job another id; nothing of it has been sent."""
         assert not self.builder.parts_taken, "a job that was sent keeps its id"
-        self.job, self.builder.part_tasks = job, NAMED_PART_TASKS_MAX
+        self.job = job
+        self.builder.link.part_tasks = NAMED_PART_TASKS_MAX
         self.is_named = True
 
     def needs_whole(self) -> bool:
@@ -377,7 +399,7 @@ class ClientJob(FutureSource):
         Raises:
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
-        gate = self.files or self.builder.returned
+        gate = self.files or self.builder.files.returned
         if gate is not None and gate.holds(Update(state, counts, completions, reason, is_whole)):
             self.apply_update("running", counts, [], reason, is_whole)
         else:
@@ -496,7 +518,7 @@ class ClientJob(FutureSource):
 
     def ticket(self) -> tuple[str, bytes]:
         """Return its short id and the ticket by which its tasks reach this client; empty if they cannot."""
-        desk = None if self.builder.is_detached else getattr(self._owner, "desk", None)
+        desk = None if self.is_detached else getattr(self._owner, "desk", None)
         return ("", b"") if desk is None else (short(self.job), desk.ticket())
 
     def session_files(self) -> SessionFiles:
@@ -536,7 +558,7 @@ class ClientJob(FutureSource):
                 return
         if isinstance(outputs, list) and isinstance(task, int):
             if self.table.is_wanted(task):
-                has_others = bool(self.builder.output_names(task))
+                has_others = bool(self.builder.names.outputs_of(task))
                 made = outputs_untrusted(outputs)
                 if has_others and task in self.builder.groups.sliced:
                     made = slice_outcomes(made[0], self.builder.groups.sliced[task])
@@ -564,6 +586,6 @@ class ClientJob(FutureSource):
             self.failures.setdefault(task, error)
         if self.meta.get("session") is True and self.meta.get("on_error") != "fail" and not self.is_quiet():
             self.unretrieved.add(task, error)
-        self.table.settle(task, [error, *others], bool(self.builder.output_names(task)))
+        self.table.settle(task, [error, *others], bool(self.builder.names.outputs_of(task)))
         if not self.table.held_of([task]):
             self.unretrieved.report(task)

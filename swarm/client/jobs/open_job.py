@@ -73,7 +73,7 @@ class OpenJob:
 
         The job then makes no checkpoints, for which the client would fetch all such values at once.
         """
-        self._job.builder.is_checkpointed = False
+        self._job.builder.retention.stop_checkpoints()
         future = self.put(value)
         future.unload()
         return future

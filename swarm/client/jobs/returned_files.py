@@ -73,7 +73,7 @@ class ReturnedFiles:
                 task, output = source
                 future = self._futures.get(task) or self._job.table.held_of([task])[0]
                 if future.exception() is None:
-                    wanted = future[output] if self._job.builder.output_names(task) else future
+                    wanted = future[output] if self._job.builder.names.outputs_of(task) else future
                     inputs.sources[position] = Data(*wanted.fetched(), origin=object())
                     has_changed = True
         return has_changed

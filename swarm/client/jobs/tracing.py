@@ -49,7 +49,7 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
     untraced = {short(peer.node) for peer in session.peers if peer.is_untraced}
     if not untraced or UNCHECKED_VARIABLE in os.environ or _is_chain(tasks):
         return ANYWHERE
-    machines = _machines_of(job.builder.list_nodes)
+    machines = _machines_of(job.builder.link.list_nodes)
     names = [node["name"] for node in machines if node["id"] in untraced or node["platform"] == "darwin"]
     why = f"{min(names, default='a node')} cannot trace what they read"
     tracing = _tracing_among(machines, engine)
@@ -59,7 +59,7 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
     )
     if fits and not (has_home and untraced.intersection(map(short, engine.local_nodes()))):
         return ON_TRACING_NODES
-    if job.builder.is_named:  # its id would depend on the mesh
+    if job.builder.setup.is_named:  # its id would depend on the mesh
         cure = "leave out the id, or use `swarm submit --unchecked`"
         raise ConfigError(f"tasks with an id cannot run one at a time, and {why}; {cure}")
     say_once(f"the tasks run one at a time, since {why}; `swarm submit --unchecked` trusts their edges")
@@ -70,7 +70,7 @@ def restrict_nodes(job: ClientJob, mode: str) -> None:
     """In the mode `ON_TRACING_NODES`, let each task of a built job that fits such a node run only there."""
     if mode != ON_TRACING_NODES or job.engine is None:
         return
-    tracing = _tracing_among(_machines_of(job.builder.list_nodes), job.engine)
+    tracing = _tracing_among(_machines_of(job.builder.link.list_nodes), job.engine)
 
     def restricted(options: TaskOptions) -> TaskOptions:
         if options.pin or TRACES_TAG in options.tags or not any(_meets(node, options) for node in tracing):

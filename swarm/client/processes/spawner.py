@@ -186,11 +186,12 @@ class Spawner:
             more["owner"] = options.owner
         name = options.name or str(about["class"])
         job = new_job(self._mesh, name, is_session=not options.is_detached, on_error="fail", more=more)
-        job.builder.shares_folder &= not options.is_detached
+        if options.is_detached:
+            job.builder.files.leave_folder()
         if not (options.is_detached and options.task.environment):  # as services have, with their files
-            job.builder.environment = self._mesh.process_environment(options.is_detached)
-        if options.is_detached and job.builder.following is not None:
-            job.builder.following.may_leave = True
+            job.builder.setup.use_environment(self._mesh.process_environment(options.is_detached))
+        if options.is_detached and job.builder.setup.following is not None:
+            job.builder.setup.following.may_leave = True
         return job
 
     def _start(

@@ -167,7 +167,7 @@ class GraphReuse:
             is_asked or self._request is not None or bool(self._lineage and self._lineage.is_asked)
         )
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
-        job.builder.keys = TaskKeys(job.builder, is_graph=True)
+        job.builder.key_graph()
         if script and not inherited_shell().is_judged:  # 0.9 has submitted it, and it may be starting again
             readable = AS_STORED
         else:  # a task lacks the script
@@ -177,7 +177,7 @@ class GraphReuse:
         self.pickling = pickling.active()
         if not (script or self._is_of_task):
             job.meta.setdefault("origins", [_own_folder()])
-            job.builder.environment = _traced(job)
+            job.builder.setup.use_environment(_traced(job))
             forget_versions()  # a notebook may have installed packages since its last graph
 
     def prepare(self, kept: list[int]) -> None:
@@ -256,14 +256,14 @@ class GraphReuse:
         patterns = (self._request or {}).get("rerun", ())
         if not (patterns or self._rerun):
             return set()
-        names = {node: builder.task_name(task) for node, task in builder.nodes.items()}
-        names |= {node: names[node].partition("[")[0] for node in builder.fan_outs}
+        names = {node: builder.task_name(task) for node, task in builder.graph.nodes.items()}
+        names |= {node: names[node].partition("[")[0] for node in builder.graph.fan_outs}
         forced = forced_nodes(self._rerun, names)
         for pattern in patterns:
             if (nodes := nodes_matching(pattern, names)) and self._script is not None:
                 self._script.unmatched.discard(pattern)
             forced += nodes
-        return {task for node in forced for task in builder.tasks_of(node)}
+        return {task for node in forced for task in builder.graph.tasks_of(node)}
 
     def _plan(self, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> None:
         mesh, job = self._mesh, self._job
@@ -314,7 +314,7 @@ class GraphReuse:
         while other := expected.corrected(plan := self._match(expected, earlier, forced, keys)):
             expected = other
         for root, payload in expected.roots().items():
-            builder.templates[root].payload = payload
+            builder.graph.templates[root].payload = payload
         return expected, plan
 
     def _match(self, expected: ExpectedGraph, earlier: EarlierRuns, forced: set[int], keys: TaskKeys) -> Plan:
@@ -378,7 +378,7 @@ def _digest_of_installed() -> str:
 
 def _traced(job: ClientJob) -> bytes:
     """Return a job's environment with a workspace, without which nodes do not observe what tasks read."""
-    environment = job.builder.environment
+    environment = job.builder.setup.environment
     if environment and (described(environment).workspace or described(environment).working_dir):
         return environment
     return packed_environment({"inherit": environment, "workspace": _empty_workspace()}, job)

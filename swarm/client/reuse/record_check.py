@@ -87,8 +87,8 @@ class RecordCheck:
         updated: SavedChanges | None = None,
     ) -> None:
         records = {id(run.task.record): run.task.record for run in runs if run.task.record}
-        environment = job.builder.environment
-        layers = job.builder.folder_layers(environment) if job.builder.folder_layers else []
+        environment = job.builder.setup.environment
+        layers = job.builder.files.folder_layers(environment) if job.builder.files.folder_layers else []
         sources = [layer.data if layer.file is None else Path(layer.file.path) for layer in layers]
         self.indexes = [index_of(layer_untrusted(source)) for source in sources]
         self._settings = SettingsCheck(mesh, records.values(), environment)

@@ -61,7 +61,7 @@ class Steps:
         self._is_copy = isinstance(folder, Path)
         self._is_checked = is_checked
         self._has_home = has_home
-        self._plain = job.builder.environment
+        self._plain = job.builder.setup.environment
         self._plan: GraphPlan | None = None
         self._mode = tracing.ANYWHERE
         self._commands = set[Hashable]()
@@ -70,8 +70,8 @@ class Steps:
         self._batch: Batch = {}
         self._content_of = functools.lru_cache(1)(self._read)  # the rows of one file follow each other
         self._room = ITEM_BYTES_MAX
-        job.builder.environment = with_variables(self._plain, _OF_STEPS, job)
-        job.builder.as_step = functools.cache(self._as_step)
+        job.builder.setup.use_environment(with_variables(self._plain, _OF_STEPS, job))
+        job.builder.files.as_step = functools.cache(self._as_step)
 
     def begin(
         self, plan: GraphPlan, built: Iterable[Call | Program], works: Mapping[Call | Program, Hashable]
@@ -112,7 +112,7 @@ class Steps:
         `item` is that of its `ItemWork`, or -1.
         """
         builder = self._builder
-        builder.may_slice &= self._mode != tracing.SERIAL
+        builder.next.may_slice &= self._mode != tracing.SERIAL
         waits = self._with_unended_ancestors(task, waits, fan_outs)
         is_command = isinstance(work, Program)
         # A submitted workflow has no program to print its results, so the records of its functions say more.
@@ -141,12 +141,12 @@ class Steps:
         self._command_count += (len(futures) if item < 0 else _ITEMS_ASSUMED) if is_command else 0
         if len(futures) == 1:
             return futures[0]
-        builder.fan_outs[task.key] = [future.task for future in futures]
+        builder.graph.fan_outs[task.key] = [future.task for future in futures]
         if task.key not in self._used and not (is_kept and self._job.is_graph):
             return futures[0]
-        builder.tolerated = set()
+        builder.next.tolerated = set()
         joined = builder.add_call(builtins.concat, tuple(futures), {}, make_options(), task.name())
-        builder.fan_outs[task.key].append(joined.task)
+        builder.graph.fan_outs[task.key].append(joined.task)
         return joined
 
     def finish(self) -> None:
@@ -175,26 +175,26 @@ class Steps:
 
         assert self._plan is not None, "`begin` comes first"
         nodes = {node for source in sources for node in networkx.ancestors(self._plan.graph, source)}
-        ends_of = fan_outs.ends_of if fan_outs else self._builder.tasks_of
+        ends_of = fan_outs.ends_of if fan_outs else self._builder.graph.tasks_of
         commands = {
             index
-            for node in sorted(nodes & self._commands, key=self._builder.nodes.__getitem__)
+            for node in sorted(nodes & self._commands, key=self._builder.graph.nodes.__getitem__)
             for index in ends_of(node)
         }
         commands -= {index for index, _ in waits}
-        self._builder.tolerated |= commands
+        self._builder.next.tolerated |= commands
         return (*waits, *[(index, 0) for index in sorted(commands)])
 
     def _add_items(
         self, items: list[tuple[Call | Program, StepOrder]], waits: Sources, item: int
     ) -> list[Future[Any]]:
         builder = self._builder
-        tolerated = builder.tolerated
-        builder.may_slice = False
+        tolerated = builder.next.tolerated
+        builder.next.may_slice = False
         futures: list[Future[Any]] = []
         for work, order in items:
             before = [future.task for future in futures[-1:] if order.is_serial]
-            builder.tolerated = tolerated.union(before)
+            builder.next.tolerated = tolerated.union(before)
             extend = functools.partial(self._extend, order, isinstance(work, Program), item)
             futures.append(
                 builder.add_task(work, (*waits, *[(task, 0) for task in before]), self._batch, extend)

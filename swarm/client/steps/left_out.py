@@ -27,7 +27,7 @@ def note_left_out(job: ClientJob, graph: networkx.DiGraph[Any]) -> None:
     mesh = job.mesh
     builder = job.builder
     left_out = {
-        str(graph.nodes[node].get("name") or node): node for node in graph if node not in builder.nodes
+        str(graph.nodes[node].get("name") or node): node for node in graph if node not in builder.graph.nodes
     }
     rows = ask_patiently(mesh, "jobs", {})
     of_folder = {row["job"] for row in rows if row.get("folder") == str(Path.cwd().resolve())}
@@ -43,8 +43,8 @@ def note_left_out(job: ClientJob, graph: networkx.DiGraph[Any]) -> None:
     records = []
     for number, (name, run) in enumerate(writers.items(), builder.task_count()):
         kind, digest, is_renamed = run.changes[name]
-        ancestors = networkx.ancestors(graph, left_out[run.step]) & builder.nodes.keys()
-        parents = tuple([task for node in ancestors for task in builder.tasks_of(node)])
+        ancestors = networkx.ancestors(graph, left_out[run.step]) & builder.graph.nodes.keys()
+        parents = tuple([task for node in ancestors for task in builder.graph.tasks_of(node)])
         changes = {name: (kind, b"unknown" if kind == FILE else digest, is_renamed)}
         records.append(
             StepRecord(

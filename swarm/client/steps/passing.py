@@ -70,7 +70,9 @@ def add_graph_with_files(
     job.files = GraphFiles(mesh, job, folder)
     job.meta["has_workspace"] = True
     shell = _shell_for(mesh, job, defaults)
-    job.builder.environment = environments.with_variables(job.builder.environment, shell.variables(), job)
+    job.builder.setup.use_environment(
+        environments.with_variables(job.builder.setup.environment, shell.variables(), job)
+    )
     steps = Steps(job, live or folder, shell.is_checked, shell.is_reviewed and bool(shell.home))
     named = _follow_commands(mesh, plan) if plan.has_commands() else []
     with (
@@ -86,7 +88,7 @@ def _shell_for(mesh: SendingSession, job: ClientJob, defaults: Mapping[str, Any]
     if NODE_ID_VARIABLE in os.environ:
         shell = inherited_shell()
     else:  # a named job is the same on any computer
-        shell = this_shell([] if job.builder.is_named else list(map(short, mesh.engine.local_nodes())))
+        shell = this_shell([] if job.builder.setup.is_named else list(map(short, mesh.engine.local_nodes())))
     return shell._replace(
         is_reviewed="caller" not in job.meta,  # a task may hold the slot in which home would repeat work
         is_checked=UNCHECKED_VARIABLE not in os.environ,
@@ -113,15 +115,15 @@ def _follow_commands(mesh: SendingSession, plan: GraphPlan) -> list[str]:
 def _use_own_folder(job: ClientJob, own: OwnFolder, live: Workspace | None) -> Workspace | None:
     """Let a job run in the folder of this script or task; return the workspace if this process serves it."""
     builder = job.builder
-    inherited = environments.in_own_folder(builder.environment, own.entered, job)
+    inherited = environments.in_own_folder(builder.setup.environment, own.entered, job)
     layers = own.layers_for(inherited)
-    if builder.is_detached or (own.is_whole and sum([layer.size for layer in layers]) <= LAYER_BYTES_MAX):
-        builder.environment = inherited
-        builder.folder_layers = lambda environment: layers if layers and own.is_in(environment) else []
+    if job.is_detached or (own.is_whole and sum([layer.size for layer in layers]) <= LAYER_BYTES_MAX):
+        builder.setup.use_environment(inherited)
+        builder.files.folder_layers = lambda environment: layers if layers and own.is_in(environment) else []
         return None
     live = live or _served(own.root)
     served = environments.packed_environment(live.environment(), job)
-    builder.environment = environments.on_top_of(inherited, served)
+    builder.setup.use_environment(environments.on_top_of(inherited, served))
     return live
 
 

@@ -927,7 +927,7 @@ class Job:
         self.release_if_idle(source)
 
     def release_groups(self) -> None:
-        """Release one slice of the `idle_groups`, unless they are needed again."""
+        """Release one slice of the idle groups, unless they are needed again."""
         room = self.slice_tasks
         while room > 0 and self.groups.idle:
             group = self.tasks[self.groups.idle.popitem()[0]]

@@ -121,9 +121,12 @@ def test_the_error_of_a_task_keeps_its_message_when_it_is_handed_out() -> None:
     assert str(fresh(kept).__cause__) == "bad 1"
 
 
-@pytest.mark.parametrize("field", ["_names", "_pending"])
-def test_an_interrupt_while_a_task_is_added_does_not_shift_the_others(job: ClientJob, field: str) -> None:
-    plain = type(getattr(job.builder, field))
+@pytest.mark.parametrize(("holder", "field"), [("names", "by_task"), ("pending", "tasks")])
+def test_an_interrupt_while_a_task_is_added_does_not_shift_the_others(
+    job: ClientJob, holder: str, field: str
+) -> None:
+    state = getattr(job.builder, holder)
+    plain = type(getattr(state, field))
 
     class Interrupting(plain):
         def append(self, item: object) -> None:
@@ -133,10 +136,10 @@ def test_an_interrupt_while_a_task_is_added_does_not_shift_the_others(job: Clien
             raise KeyboardInterrupt
 
     held = [call(job, max, 1, 2)]
-    setattr(job.builder, field, Interrupting(getattr(job.builder, field)))
+    setattr(state, field, Interrupting(getattr(state, field)))
     with pytest.raises(KeyboardInterrupt):
         call(job, max, 3, 4)
-    setattr(job.builder, field, plain(getattr(job.builder, field)))
+    setattr(state, field, plain(getattr(state, field)))
     held.append(call(job, max, 5, 6))
     tasks = take(job).tasks
     assert [arguments(tasks[future.task].payload)[0] for future in held] == [(1, 2), (5, 6)]

@@ -51,7 +51,7 @@ class Follower:
         self._job = job
         self.map_output: Final = MapOutput(job, on_output)
         self._on_output: OutputTaker = (
-            self.map_output.take if job.is_map() or job.builder.as_step is not None else on_output
+            self.map_output.take if job.is_map() or job.builder.files.as_step is not None else on_output
         )
         self._on_step = on_step
         job.wants_progress = on_step is not None

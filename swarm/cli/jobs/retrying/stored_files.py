@@ -91,7 +91,7 @@ class StoredFiles:
     def _bytes_of(self, task: int) -> bytes:
         if (spec := self._specs[task]).kind != KIND_DATA:
             return b""
-        return data_output_untrusted(spec.payload).data or self._job.builder.pending_upload(task)
+        return data_output_untrusted(spec.payload).data or self._job.builder.pending.upload_of(task)
 
     def _read_manifest(self) -> Manifest | None:
         for task in self._tasks[:1]:

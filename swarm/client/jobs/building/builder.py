@@ -17,28 +17,29 @@ import operator
 import threading
 import time
 import weakref
-from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from swarm.client.errors import Diverged
-from swarm.client.jobs.building.bundles import Bundle, unbundle
-from swarm.client.jobs.building.data_cache import DataCache
+from swarm.client.jobs.building.data_tasks import DataTasks
+from swarm.client.jobs.building.graph_nodes import GraphNodes
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
-from swarm.client.jobs.building.lending import Lending
+from swarm.client.jobs.building.mesh_link import MeshLink
 from swarm.client.jobs.building.nested_tasks import inner_tasks
-from swarm.client.jobs.building.packs import JobPacks
+from swarm.client.jobs.building.next_tasks import Extension, NextTasks
+from swarm.client.jobs.building.pending import PendingTasks
+from swarm.client.jobs.building.recording import Recording
+from swarm.client.jobs.building.retention import Retention
+from swarm.client.jobs.building.task_files import TaskFiles
 from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
+from swarm.client.jobs.building.task_names import TaskNames
+from swarm.client.jobs.building.task_setup import GLOBAL_OPCODE, PlainCall, Surroundings, TaskSetup
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
-from swarm.client.jobs.notices.stall_notice import Standstill
-from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
+from swarm.client.specs.options import changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
-    PART_TASKS_MAX,
-    PART_UPLOAD_BYTES_MAX,
     TASK_WEIGHT,
     UNBOUNDED,
     Data,
@@ -71,7 +72,7 @@ from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.core.machines import TRACES_TAG
-from swarm.serialization.sent_modules import SENT, SentModules, sending
+from swarm.serialization.sent_modules import SENT, sending
 from swarm.serialization.serialize import Reference, dump_plain_call, dump_value, no_input, stable_digest
 from swarm.serialization.source.python_needs import stricter_python
 from swarm.state.generators import may_have_generator
@@ -90,7 +91,6 @@ from swarm.wire.job_part import (
     digest_of_task,
 )
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import OLDEST_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -99,74 +99,34 @@ from swarm.wire.slices import slices_asked, slices_trailer
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments, JobHost
-    from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
 
-PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
-PENDING_COUNT_MAX: Final = 100_000
-"""Who adds to a session while more than this waits to be sent, waits too."""
 _FULL_LOOK_S: Final = 0.02
-_FUNCTIONS_MIN: Final = 4
-_GLOBAL: Final = 0x93
-"""The opcode with which a pickle names something of a module."""
-_FRESH_S: Final = 0.01
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
 _needed: Final[ContextVar[tuple[Call | Program, ...]]] = ContextVar("needed", default=())
-
-Extension = Callable[[bytes, Inputs], tuple[bytes, Sequence[Data]]]
-"""Gives a task a `StepOrder`, in a job that only one thread builds. Given the payload and the inputs, it
-returns another payload, and last inputs that do not count in the task's key."""
-
-
-class _PlainCall:
-    """A call whose arguments name no code. For a moment, the next such calls need what it has needed."""
-
-    def __init__(self, function: Data | None, given: TaskOptions, followed: TaskOptions) -> None:
-        self.function, self.given, self.followed = function, given, followed
-        self.fresh_until_s = time.monotonic() + _FRESH_S
 
 
 class JobBuilder:
     """Numbers the tasks of one job and cuts them into parts.
 
+    Args:
+        owner, meta, table: the job, the metadata of its first part, and who holds which of its futures.
+        surroundings: what its tasks start from.
+        expect_writes: is told each call whose files are merged into a workspace; see `SessionFiles.expect`.
+        link, files, signer, snapshots: become attributes.
+
     Attributes:
         parts_taken: how many parts exist so far.
-        run_count: how many tasks were added that are not mere data.
+        weight: of those parts; see `Part`.
         level: the highest feature level that a task of those parts needs.
-        nodes: in the job of a graph, the task of each node added so far.
-        aliases: in the graph of an expression, the nodes of each task and of each function's name.
-        fan_outs: all tasks of those nodes that have several.
-        templates: the tasks that stand for the items of fan-outs (`swarm.wire.fan_outs`).
-        tolerated: the tasks whose failures the next ones take as inputs.
-        environment: of tasks that name none; see `TaskOptions`.
-        shares_folder: whether tasks that name an environment still have the workspace of that one.
+        run_count: how many tasks were added that are not mere data.
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
         keys: by which a script that runs again knows its tasks; None outside of submitted scripts.
-        found_runs: those of an earlier attempt's tasks that were asked for again, apart from data.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
         guard: judges what they do to the state of this program.
-        standstill: is told which Pythons the job's code needs.
-        is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
-        weight: of all parts so far; see `Part`.
-        released_count: how many tasks were released.
         groups: its groups, and the tasks that write slices.
-        mesh_level: returns the lowest feature level in the mesh; 0 where the job must not depend on that.
-        memory_free: returns the bytes that the mesh has for records; 0 when it does not say.
-        list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
-        sent_modules: returns the modules that tasks import from an environment.
-        is_detached: whether its tasks have to do without this client, even while it is connected.
-        expect_writes: is told each call whose files are merged into a workspace; see `SessionFiles.expect`.
-        folder_layers: returns what this script or task has written, for a task in an environment.
-        returned: the `ReturnedFiles` that save what the futures of this script or task write, else None.
-        as_step: None unless its tasks are steps; completes options that name an environment or a quorum.
-        is_named: whether its id follows from its content, which then must not depend on this computer.
-        following: adds packages and modules to environments; None where there is no mesh.
-        settings: likewise for the time zone and variables.
-        may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
-        durability_of: chooses the durability of a part, given its uploads.
-        may_lend: returns whether the next part may have lent calls.
-        hurry: has parts taken at once; returns whether the calling thread may wait for that.
+        link, files, setup, next, graph, names, pending, recording, retention: see their classes.
     """
 
     def __init__(
@@ -174,83 +134,58 @@ class JobBuilder:
         owner: FutureSource,
         meta: dict[str, object],
         table: FutureTable,
-        wake: Callable[[], None],
+        *,
+        link: MeshLink,
+        surroundings: Surroundings,
+        files: TaskFiles,
+        signer: JobSigner | None,
+        snapshots: Snapshots,
+        expect_writes: Callable[..., None],
     ) -> None:
-        self.parts_taken, self.part_tasks = 0, PART_TASKS_MAX
-        self.run_count = self.level = 0
-        self.nodes: Final[dict[Hashable, int]] = {}
-        self.aliases: Mapping[Hashable, Sequence[Hashable]] = {}
-        self.fan_outs: Final[dict[Hashable, list[int]]] = {}
-        self.templates: Final[dict[int, PendingTask]] = {}
-        self.tolerated: set[int] = set()
-        self.environment, self.brings_foreign = b"", False
-        self.shares_folder = False
-        self.keys: TaskKeys | None = None
-        self.found_runs: Final[list[int]] = []
-        self.signer: JobSigner | None = None
-        self.snapshots: Final = Snapshots()
-        self.guard: Final = StateGuard(self.nodes, self.fan_outs, self.task_name, self.template_of)
-        self._state = NO_STATE
-        self._is_exclusive = False
-        self.standstill: Final = Standstill()
-        self.is_checkpointed = meta.get("session") is True
-        self.weight, self.released_count = 0, 0
-        self.hurry: Callable[[], bool] = lambda: False
-        self.durability_of: Callable[[list[Upload]], Durability] = lambda _uploads: Durability.REPLICATED
-        self.may_lend: Callable[[], bool] = lambda: False
-        self._lending: Final = Lending()
-        self._repeats: Final = Repeats() if meta.get("session") is True else None
-        self.groups: Final = JobGroups(self._append)
-        self.mesh_level: Callable[[], int] = lambda: 0
-        self.memory_free: Callable[[], int] = lambda: 0
-        self.list_nodes: Callable[[], list[dict[str, Any]]] = list
-        self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
-        self.expect_writes: Callable[..., None] = lambda *_: None
-        self.is_detached = self.is_named = self._has_catalog = False
-        self.folder_layers: Callable[[bytes], list[Data]] | None = None
-        self.returned: Any = None
-        self.as_step: Callable[[TaskOptions, bool], TaskOptions] | None = None
-        self._offered = ""
-        self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
-        self.following: Follower | None = None
-        self.settings: SettingsFollower | None = None
-        self._searched: Data | None = None
-        self._variables: dict[str, str] = {}
-        self._last_call: _PlainCall | None = None
-        self._extend: Extension | None = None
-        self.may_slice = self.is_checkpointed
-        self._owner = owner
+        is_session = meta.get("session") is True
+        self._owner: Final = owner
         self._meta: Final = meta
-        self._table = table
-        self._wake = wake
-        self._lock = threading.Lock()
-        self._names: dict[int, str] = {}
-        self._bundled_names: Final[list[str]] = []  # by task, in place of `_names` and `_output_names`
-        self._bundled_outputs: Final[list[tuple[str, ...]]] = []
-        self._pending: list[PendingTask] = []
-        self._first_pending, self._pending_bytes = 0, 0
-        self._uploads: list[Upload] = []
-        self._data: dict[bytes, int] = {}
-        self._values: Final[weakref.WeakKeyDictionary[Future[Any], Data]] = weakref.WeakKeyDictionary()
-        self._packs: Final = JobPacks(functools.partial(self._append, is_own=False), self._add_pack)
-        self._uploaded: Final = DataCache(1)
-        self._function_data: Final = DataCache(_FUNCTIONS_MIN)
-        self._evicted: list[int] = []
-        self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
-        self._output_names: dict[int, tuple[str, ...]] = {}
-        self._last_completed: tuple[TaskOptions | None, TaskOptions] = (None, make_options())
-        self._last_inside: tuple[TaskOptions, TaskOptions] | None = None
-        self._end: SwarmError | None = None
-        self._found: list[bytes] | None = None
-        self._is_recorded = False
-        self._older: Sequence[FutureSource] = ()
-        self._environments: JobEnvironments | None = None
+        self._table: Final = table
+        self._expect_writes: Final = expect_writes
+        self._lock: Final = threading.Lock()
+        self.link: Final = link
+        self.files: Final = files
+        self.signer: Final = signer
+        self.snapshots: Final = snapshots
 
-    def use_environment(self, environment: bytes) -> None:
-        """Give the next tasks another :attr:`environment`."""
-        self.environment = environment
-        self._last_completed = (None, make_options())
-        self._last_call = self._last_inside = None
+        # From a call to a task
+        self.graph: Final = GraphNodes()
+        self.guard: Final = StateGuard(
+            self.graph.nodes, self.graph.fan_outs, self.task_name, self.template_of
+        )
+        self.setup: Final = TaskSetup(surroundings, files, self._make_environments, self._lock)
+        self.next: Final = NextTasks(may_slice=is_session)
+        self.keys: TaskKeys | None = None
+        self.brings_foreign = False
+        self._state = NO_STATE
+        self._repeats: Final = Repeats() if is_session else None
+        self._values: Final[weakref.WeakKeyDictionary[Future[Any], Data]] = weakref.WeakKeyDictionary()
+
+        # From tasks to parts
+        self.names: Final = TaskNames()
+        self.pending: Final = PendingTasks()
+        self.recording: Final = Recording()
+        self.retention: Final = Retention(table, self.recording, is_session)
+        self.groups: Final = JobGroups(self._append)
+        self._data: Final = DataTasks(
+            self._append, self.pending, link, self.retention, self.recording, is_session
+        )
+        self._fixed_inputs: Final[dict[bytes, list[int]]] = {b"": []}  # of environments without a workspace
+        self._has_catalog = False
+        self._end: SwarmError | None = None
+        self.run_count = 0
+        self.parts_taken = 0
+        self.weight = 0
+        self.level = 0
+
+    def key_graph(self) -> None:
+        """Give the tasks of a graph `keys`, by which later jobs reuse their results."""
+        self.keys = TaskKeys(self, is_graph=True)
 
     def record(self, older: Sequence[FutureSource]) -> None:
         """Let a script that runs again find these tasks: all results are kept, equal data is one task.
@@ -258,15 +193,16 @@ class JobBuilder:
         Args:
             older: jobs whose futures may be arguments here; their results are brought as data.
         """
-        self._is_recorded, self.is_checkpointed = True, False
-        self._older, self.keys = older, TaskKeys(self, is_graph=False)
+        self.recording.begin(older)
+        self.retention.stop_checkpoints()
+        self.keys = TaskKeys(self, is_graph=False)
 
     def go_through(self, digests: list[bytes], parts: int) -> None:
         """Add no task any more, but find those of these digests that were submitted in an earlier life.
 
         Whatever is added from now on is the next of them, or raises :class:`Diverged`.
         """
-        self._found = digests
+        self.recording.follow(digests)
         self.parts_taken = parts
         self._table.remembers = True
 
@@ -275,35 +211,30 @@ class JobBuilder:
         assert self.keys is not None, "only scripts take graphs over"
         places = {key: task for task, key in enumerate(keys) if key != BROUGHT}
         moved = {task: places.get(key, task) for task, key in enumerate(self.keys.by_task) if key != BROUGHT}
-        self._names = {new: self.task_name(old) for old, new in moved.items()}
-        self._output_names = {moved[old]: names for old, names in self._output_names.items()}
+        self.names.renumber(moved)
         self.groups.sliced = {moved[old]: count for old, count in self.groups.sliced.items()}
-        self.nodes.update({node: moved[old] for node, old in self.nodes.items()})
-        self.fan_outs.update({node: [moved[old] for old in tasks] for node, tasks in self.fan_outs.items()})
-        templates = sorted(
-            [(moved[old], task) for old, task in self.templates.items()], key=lambda pair: pair[0]
-        )
-        self.templates.clear()
-        self.templates.update(templates)
+        self.graph.renumber(moved)
         self._table.renumber(moved)
-        self._pending, self._uploads, self._found, self.parts_taken = [], [], keys, parts
+        self.pending.drop()
+        self.recording.follow(keys)
+        self.parts_taken = parts
 
     def is_found(self) -> bool:
         """Return whether the tasks were submitted in an earlier life."""
-        return self._found is not None
+        return self.recording.found is not None
 
     def is_plain(self) -> bool:
         """Return whether tasks are neither signed nor found again, so that they may depend on timing."""
-        return self.signer is None and not self._is_recorded
+        return self.signer is None and not self.recording.is_on
 
     def describes_client(self) -> bool:
         """Return whether tasks tell more of this computer's files or packages than :meth:`content` does."""
-        return self._has_catalog or bool(self._environments and self._environments.workspaces)
+        return self._has_catalog or bool(self.setup.environments and self.setup.environments.workspaces)
 
     def add_catalog(self) -> None:
         """Let the tasks of a named job tell which of this computer's packages they lack."""
-        if self.following is not None and self.following.offered():
-            self.describe_client(self.following.naming_catalog)
+        if self.setup.following is not None and self.setup.following.offered():
+            self.describe_client(self.setup.following.naming_catalog)
 
     def describe_client(self, extend: Callable[[bytes], bytes]) -> None:
         """Extend the environments of a named job's tasks.
@@ -311,7 +242,7 @@ class JobBuilder:
         It comes after :meth:`content`, so that `pip install` or another shell makes no other job of it.
         """
         known: dict[TaskOptions, TaskOptions] = {}
-        for index, task in enumerate(self._unbundled()):
+        for index, task in enumerate(self.pending.unbundled()):
             if task.kind not in _UNRUN and not task.options.pin:
                 if task.options not in known:
                     environment = extend(task.options.environment)
@@ -323,8 +254,9 @@ class JobBuilder:
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""
         with self._lock:
-            pending = list(map(_on_any_mesh, self._unbundled()))
-        pending = self._environments.without_folders(pending, changed) if self._environments else pending
+            pending = list(map(_on_any_mesh, self.pending.unbundled()))
+        if environments := self.setup.environments:
+            pending = environments.without_folders(pending, changed)
         specs = ((task.spec(bool(task.is_kept)), task.is_kept) for task in pending)
         parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
         return digest_of(b"".join(parts))
@@ -333,27 +265,23 @@ class JobBuilder:
         """Return all tasks of a job that has not been sent."""
         assert not self.parts_taken, "its tasks are all pending"
         with self._lock:
-            self._packs.close()
-            return [task.spec(task.is_kept is not False) for task in self._unbundled()]
-
-    def pending_upload(self, task: int) -> bytes:
-        """Return the bytes that :meth:`add_specs` was brought for a task that has not been sent, else b""."""
-        return next((upload.data for upload in self._uploads if upload.task == task), b"")
+            self._data.packs.close()
+            return [task.spec(task.is_kept is not False) for task in self.pending.unbundled()]
 
     def replace_pending(self, specs: Mapping[int, TaskSpec]) -> None:
         """Put others in the places of some :meth:`pending_specs`; their uploads are dropped."""
         with self._lock:
+            others: dict[int, PendingTask] = {}
             for index, spec in specs.items():
-                old = self._pending[index]
-                self._pending[index] = _pending_of(spec, spec.is_kept and old.is_kept)
+                old = self.pending.tasks[index]
+                others[index] = _pending_of(spec, spec.is_kept and old.is_kept)
                 self.run_count += (spec.kind not in _UNRUN) - (old.kind not in _UNRUN)
-                self._pending_bytes += len(spec.payload) - old.payload_size() - old.upload_size
-            self._uploads = [upload for upload in self._uploads if upload.task not in specs]
+            self.pending.replace(others)
 
     def change_options(self, change: Callable[[TaskOptions], TaskOptions]) -> None:
         """Change those of the tasks that are to run and have not been taken; they are not signed again."""
         change = functools.cache(change)
-        for task in self._unbundled():
+        for task in self.pending.unbundled():
             if task.kind not in _UNRUN:
                 task.options = change(task.options)
 
@@ -361,22 +289,9 @@ class JobBuilder:
         """Keep the tasks so far in little memory; for a job that is sent only when it is complete."""
         assert not self.parts_taken, "a job is bundled before it is sent"
         with self._lock:
-            self._packs.close()
-            first = len(self._bundled_names)
-            if not (tasks := self._pending[first:]):
-                return
-            self._pending[first:] = [Bundle(tasks)] * len(tasks)
-            equal: dict[tuple[str, ...], tuple[str, ...]] = {}
-            outputs = [self._output_names.pop(task, ()) for task in range(first, len(self._pending))]
-            self._bundled_outputs.extend([equal.setdefault(names, names) for names in outputs])
-            self._bundled_names.extend([task.name for task in tasks])
-            self._names.clear()
-
-    def _unbundled(self, count: int = UNBOUNDED) -> list[PendingTask]:
-        """Return the pending tasks, of which the first `count` may be read."""
-        if self._bundled_names:
-            unbundle(self._pending, count)
-        return self._pending
+            self._data.packs.close()
+            if tasks := self.pending.bundle():
+                self.names.bundle([task.name for task in tasks])
 
     def add_call(
         self,
@@ -402,9 +317,11 @@ class JobBuilder:
             GraphError: the job is full, or a future belongs to another job.
             ConfigError: the name is no UTF-8 text, or no node can have the packages.
         """
-        environment = options.environment or self.environment
-        modules = self.following and self.following.modules
-        if (environment or modules) and (sent := self.sent_modules(environment)) is not SENT.get():
+        setup = self.setup
+        following = setup.following
+        environment = options.environment or setup.environment
+        modules = following and following.modules
+        if (environment or modules) and (sent := setup.sent_modules(environment)) is not SENT.get():
             with sending(sent):
                 return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
         name = name if name.isascii() else checked_text(name, "the name")
@@ -431,8 +348,8 @@ class JobBuilder:
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             options = pinned_to_python(options, python) if python else options
-            if (last := self._last_call) is not None and last.given is options and last.function is data:
-                if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
+            if (last := setup.last_call) is not None and last.given is options and last.function is data:
+                if GLOBAL_OPCODE not in plain and time.monotonic() < last.fresh_until_s:
                     return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), call, True)
             inputs, payload = None, plain
         else:
@@ -452,64 +369,37 @@ class JobBuilder:
             if python or in_args:
                 options = pinned_to_python(options, stricter_python(python, in_args))
             payload += self._trailer(outputs, options) if outputs else b""
-        followed = self._followed(options, cast(Data, data), payload, inputs)
-        if self.following and self.following.modules != modules:  # what they define now travels by name
+        followed = setup.followed(options, cast(Data, data), payload, inputs)
+        if following and following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
         self._follow_state(function, state, (args, kwargs) if may_have_generator(payload) else None)
         future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
         self.guard.add_inputs(future.task, given)
-        self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
+        setup.last_call = None if inputs or GLOBAL_OPCODE in payload else PlainCall(data, options, followed)
         return future
 
     def _follow_state(self, function: object, state: Captured, arguments: object = None) -> None:
         """Keep the next task from the executors of other programs if its state is the user's."""
         if state.is_of_user:
             self.guard.add(self.task_count(), function, arguments)
+            self.setup.make_exclusive()
         else:
             self.guard.add_other(self.task_count())
         self._state = state
-        if state.is_of_user and not self._is_exclusive:
-            self._is_exclusive = True
-            self.use_environment(self.environment)
-
-    def _followed(
-        self, options: TaskOptions, function: Data, payload: bytes, inputs: Inputs | None
-    ) -> TaskOptions:
-        """Return the options of a call, with the packages and modules that it needs."""
-        following, named = self.following, options.environment or self.environment
-        found = (
-            following.for_call(named, function, payload, inputs.sources if inputs else ())
-            if following
-            else named
-        )
-        return self._inside(options, found)
-
-    def _with_catalog(self, options: TaskOptions) -> TaskOptions:
-        if self.following is None or not self._offered or options.pin or self.is_named:
-            return options
-        return changed(options, environment=self.following.with_catalog(options.environment))
-
-    def _inside(self, options: TaskOptions, environment: bytes) -> TaskOptions:
-        if environment == (options.environment or self.environment):
-            return options
-        last = self._last_inside
-        if last is None or last[0] is not options or last[1].environment != environment:
-            last = self._last_inside = (options, changed(options, environment=environment))
-        return last[1]
 
     def _trailer(self, outputs: tuple[str, ...], options: TaskOptions) -> bytes:
         """Return what asks for a call's outputs as slices, b"" if they stay separate objects."""
         if isinstance(outputs, SliceNames):
             return slices_trailer(len(outputs), True)
         # A limit of the disk holds for each file, so it would hold for all slices together.
-        is_fit = self.may_slice and len(outputs) >= SLICES_MIN and not options.disk_bytes
+        is_fit = self.next.may_slice and len(outputs) >= SLICES_MIN and not options.disk_bytes
         is_sliced = is_fit and outputs == numbered(len(outputs)) and self._may_group(options)
         return slices_trailer(len(outputs), False) if is_sliced else b""
 
     def _may_group(self, options: TaskOptions) -> bool:
         """Return whether groups and slices may be used for a task that does not ask for them."""
-        return _suits_groups(options) and self.is_plain() and self.mesh_level() > 0
+        return _suits_groups(options) and self.is_plain() and self.link.level() > 0
 
     def add_task(
         self,
@@ -519,15 +409,15 @@ class JobBuilder:
         extend: Extension | None = None,
     ) -> Future[Any]:
         """Add a task that was built before, the tasks among its arguments first, each once."""
-        outer, self._extend = self._extend, None
+        outer, self.next.extend = self.next.extend, None
         try:
             for inner in inner_tasks(task, self._is_at_hand):
                 batch = {} if batch is None else batch
                 _ = self._add_built(inner, (), batch)
-            self._extend = extend
+            self.next.extend = extend
             return self._add_built(task, needs, batch)
         finally:
-            self._extend = outer
+            self.next.extend = outer
 
     def add_script(
         self, name: str, payload: Mapping[str, object], options: TaskOptions, stdin: Data | None = None
@@ -536,11 +426,11 @@ class JobBuilder:
         from swarm.client.specs.source.script_syntax import python_for_script  # few programs submit scripts
 
         path = Path(str(self._meta["script"])) if "script" in self._meta else None
-        if python := python_for_script(payload, self.list_nodes, path, bool(options.tags)):
+        if python := python_for_script(payload, self.link.list_nodes, path, bool(options.tags)):
             options = pinned_to_python(options, python)
-        if self.following is not None:
-            named = options.environment or self.environment
-            options = self._inside(options, self.following.for_script(named, payload, path))
+        if self.setup.following is not None:
+            named = options.environment or self.setup.environment
+            options = self.setup.inside(options, self.setup.following.for_script(named, payload, path))
         inputs = Inputs(self)
         if stdin is not None:
             payload = {**payload, "stdin": inputs.add(stdin)}
@@ -557,21 +447,21 @@ class JobBuilder:
         Raises:
             SerializationError: it cannot be pickled.
         """
-        with sending(self.sent_modules(self.environment)):
+        with sending(self.setup.sent_modules(self.setup.environment)):
             content, encoding, _ = dump_value(value)
             data = Data(content, encoding, name)
             key = self.keys.numbered(stable_digest(value, no_input) or data.key) if self.keys else BROUGHT
-        if self.following is not None:
-            self.following.note_value(data)
+        if self.setup.following is not None:
+            self.setup.following.note_value(data)
         with self._lock:
-            index = self._append_data(data, None, key)
-            if self._uploads and self._uploads[-1].task == index:
-                self._uploads[-1].durability = durability
+            index = self._data.add(data, None, key)
+            if self.pending.uploads and self.pending.uploads[-1].task == index:
+                self.pending.uploads[-1].durability = durability
             future: Future[Any] = Future(self._owner, index)
             future._is_value = True
             self._table.register(future)
         future.settle(Output(data.key[:-1], data.size, data.encoding, data.data))
-        self._wake()
+        self.link.wake()
         self._wait_for_room()
         return future
 
@@ -585,9 +475,9 @@ class JobBuilder:
 
     def template_of(self, task: int) -> int:
         """Return the template of an item that the leader has added, and any other task as it is."""
-        if not self.templates or task < (first := len(self._found or ()) or self.task_count()):
+        if not self.graph.templates or task < (first := len(self.recording.found or ()) or self.task_count()):
             return task
-        columns = [index for index, template in self.templates.items() if template.payload]
+        columns = [index for index, template in self.graph.templates.items() if template.payload]
         return columns[(task - first) % len(columns)]
 
     def add_specs(self, specs: list[TaskSpec], brought: Mapping[int, tuple[bytes, int]]) -> None:
@@ -605,8 +495,8 @@ class JobBuilder:
                 # Signing them anew would vouch for what the mesh has told.
                 index = self._append(_pending_of(spec, spec.is_kept), is_own=False)
                 if index in brought:
-                    self._uploads.append(Upload(index, *brought[index]))
-        self._wake()
+                    self.pending.uploads.append(Upload(index, *brought[index]))
+        self.link.wake()
 
     def add_pickled(
         self,
@@ -626,8 +516,10 @@ class JobBuilder:
         inputs = Inputs(self)
         for need in needs:
             inputs.add(need)
-        if self.following is not None:
-            options = self._inside(options, self.following.last(options.environment or self.environment))
+        if self.setup.following is not None:
+            options = self.setup.inside(
+                options, self.setup.following.last(options.environment or self.setup.environment)
+            )
         _ = self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, adopted=future)
 
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
@@ -661,15 +553,15 @@ class JobBuilder:
             future.dismiss()
             return future.task, output
         if isinstance(reference, ResultOf):
-            if reference.node in self.nodes:
-                task = self.nodes[reference.node]
+            if reference.node in self.graph.nodes:
+                task = self.graph.nodes[reference.node]
                 return task, self.output_position(task, reference.output)
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
 
     def _is_at_hand(self, job: FutureSource) -> bool:
         """Return whether a task of a job need not run again here. Another job's result is brought as data."""
-        return job is self._owner or job in self._older or job.is_of_calls or self._owner.is_of_calls
+        return job is self._owner or job in self.recording.older or job.is_of_calls or self._owner.is_of_calls
 
     def _add_needed(self, work: Call | Program) -> Future[Any]:
         """Add a task that is met while another is pickled; raises GraphError if it needs itself."""
@@ -685,7 +577,7 @@ class JobBuilder:
             _needed.reset(token)
 
     def _source_in_other_job(self, future: Future[Any]) -> tuple[int, int] | Data:
-        is_brought = self.brings_foreign or future.job in self._older
+        is_brought = self.brings_foreign or future.job in self.recording.older
         if (future._is_value or self._is_at_hand(future.job)) and not is_brought:
             if future not in self._values:  # else each task that takes it would hash it
                 self._values[future] = Data(*future.fetched(), origin=object())
@@ -704,7 +596,7 @@ class JobBuilder:
             GraphError: it has no such slice, or has several and none is chosen.
         """
         source = self.source_of(reference)
-        names = self.output_names(source[0]) if isinstance(source, tuple) and not source[1] else ()
+        names = self.names.outputs_of(source[0]) if isinstance(source, tuple) and not source[1] else ()
         if number is None:
             if isinstance(names, SliceNames) and len(names) > 1:
                 cure = "choose one outside the function: submit(function, group(futures)[r])"
@@ -731,7 +623,7 @@ class JobBuilder:
         Raises:
             KeyError: there is no such output; the message lists those there are.
         """
-        position = position_of(self.output_names(future.index), which, future.task_name())
+        position = position_of(self.names.outputs_of(future.index), which, future.task_name())
         other: Future[Any] = Future(self._owner, future.task, position)
         self._table.register_other(other)
         return other
@@ -742,7 +634,7 @@ class JobBuilder:
         Raises:
             GraphError: the task has no output of that name.
         """
-        names = self.output_names(task)
+        names = self.names.outputs_of(task)
         if not names and name == "0":
             return 0
         if name and name not in names:
@@ -750,33 +642,17 @@ class JobBuilder:
             raise GraphError(f"task {self.task_name(task)!r} has no output {name!r}; it has {known}")
         return names.index(name) if name else 0
 
-    def tasks_of(self, node: Hashable) -> list[int]:
-        """Return the tasks of one of `nodes`."""
-        return self.fan_outs.get(node) or [self.nodes[node]]
-
-    def output_names(self, task: int) -> tuple[str, ...]:
-        """Return the names of a task's outputs, () when it has only its result."""
-        bundled = self._bundled_outputs
-        return bundled[task] if 0 <= task < len(bundled) else self._output_names.get(task, ())
-
     def task_name(self, task: int) -> str:
         """Return the name of a task, its number when this client did not submit it."""
         if (template := self.template_of(task)) != task:
             return self.task_name(template).removesuffix("[*]")
-        bundled = self._bundled_names
-        return bundled[task] if 0 <= task < len(bundled) else self._names.get(task, f"task {task}")
+        return self.names.of(task)
 
     def task_count(self) -> int:
         """Return how many tasks were added, data included."""
-        return self._first_pending + len(self._pending if self._found is None else self._names)
-
-    def has_pending(self) -> bool:
-        """Return whether tasks wait to be taken."""
-        return bool(self._pending)
-
-    def pending_count(self) -> int:
-        """Return how many tasks wait to be taken."""
-        return len(self._pending)
+        return self.pending.first + len(
+            self.pending.tasks if self.recording.found is None else self.names.by_task
+        )
 
     def end(self, error: SwarmError) -> None:
         """Refuse tasks from now on with this error."""
@@ -786,7 +662,7 @@ class JobBuilder:
     def not_cancellable(self, tasks: Sequence[int]) -> list[int]:
         """Return those of the tasks that have not been taken, or that one of these still needs."""
         with self._lock:
-            first, pending = self._first_pending, list(self._unbundled())
+            first, pending = self.pending.first, list(self.pending.unbundled())
         needed: set[int] = set()
         for index in reversed(range(first, first + len(pending))):
             if index in needed or not self._table.is_given_up(index):
@@ -794,10 +670,6 @@ class JobBuilder:
                     for source in pending[index - first].inputs[::2]:
                         needed.update([source, *self.groups.members_of(source)])
         return [task for task in tasks if task >= first or task in needed]
-
-    def is_full(self) -> bool:
-        """Return whether more waits to be taken than should."""
-        return self._pending_bytes > PENDING_BYTES_MAX or len(self._pending) > PENDING_COUNT_MAX
 
     def take_part(self, is_last: bool = False, room: int = UNBOUNDED) -> Part | None:
         """Return everything added since the last take as one part (bounded), None when there is nothing.
@@ -807,36 +679,34 @@ class JobBuilder:
             room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
-            self._packs.close()
-            count = bounded_count(self._unbundled(self.part_tasks + 1), room, self.part_tasks)
+            self._data.packs.close()
+            most = self.link.part_tasks
+            count = bounded_count(self.pending.unbundled(most + 1), room, most)
             if not count:
                 return None
-            lendable = [at for at in range(count) if self._pending[at].is_lendable]
-            if not lendable or is_last or not self.may_lend():
+            lendable = [at for at in range(count) if self.pending.tasks[at].is_lendable]
+            if not lendable or is_last or not self.link.may_lend():
                 lendable = []
             elif not self.parts_taken:  # nodes hold calls only for a job that they know
                 count, lendable = max(lendable[0], 1), []
-            taken = self._pending[:count]
-            del self._pending[:count]
-            first, number = self._first_pending, self.parts_taken
-            self._first_pending = end = first + count
+            first, taken, uploads, size = self.pending.take(count)
+            end = first + count
+            number = self.parts_taken
             self.parts_taken += 1
-            uploads = [upload for upload in self._uploads if upload.task < end]
-            self._uploads = [upload for upload in self._uploads if upload.task >= end]
-            if is_last or self.is_checkpointed or not (self._pending or self._is_recorded):
-                self._data.clear()
+            if is_last or self.retention.is_checkpointed or not (self.pending.tasks or self.recording.is_on):
+                self._data.forget_inline()
             if is_last:
-                self._packs.forget()
-            total = number + 1 if is_last and not self._pending else 0
-            size = sum([task.payload_size() + task.upload_size for task in taken])
-            self._pending_bytes -= size
+                self._data.packs.forget()
+            total = number + 1 if is_last and not self.pending.tasks else 0
             # Under the lock: no task that is added later can use a future that is gone by now.
-            specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
+            specs = [
+                task.spec(self.retention.is_kept(task, index, end)) for index, task in enumerate(taken, first)
+            ]
         self.level = max(self.level, *[spec.options.level for spec in specs])
         meta = self._meta if number == 0 else {}
         if self.keys is not None and first < KEYS_MAX:
             meta = {**meta, KEYS: b"".join(self.keys.by_task[first : min(end, KEYS_MAX)])}
-        durability = self.durability_of(uploads) if uploads else Durability.REPLICATED
+        durability = self.link.durability_of(uploads) if uploads else Durability.REPLICATED
         for upload in uploads:
             upload.durability = durability
         if durability is not Durability.REPLICATED:
@@ -846,52 +716,31 @@ class JobBuilder:
         blob = part.to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight
-        return Part(number, blob, uploads, total, weight, run_count, self.is_checkpointed, payloads)
+        return Part(number, blob, uploads, total, weight, run_count, self.retention.is_checkpointed, payloads)
 
     def take_released(self) -> list[int]:
         """Return the tasks whose results neither a future needs nor a task that has not been taken."""
         gone: list[int] = []
         dropped = self._table.take_released(gone)
         with self._lock:
-            if self.is_checkpointed:
-                self._evicted += self.groups.forget(gone)
-            if dropped or self._evicted:
-                self._releases.append((self._first_pending + len(self._pending), dropped + self._evicted))
-                self._evicted = []
-        released: list[int] = []
-        while self._releases and self._releases[0][0] <= self._first_pending:
-            released += self._releases.popleft()[1]
-        self.released_count += len(released)
-        return released
+            if self.retention.is_checkpointed:
+                self.retention.note_evicted(self.groups.forget(gone))
+            self.retention.release_behind(self.pending.first + len(self.pending.tasks), dropped)
+        return self.retention.take_due(self.pending.first)
 
     def take_checkpoint(self, packed: bytes, scope: Scope, uploads: list[Upload]) -> Part:
         """Return a checkpoint as the next part, and forget the tasks that it forgets."""
         with self._lock:
-            first, number = self._first_pending, self.parts_taken
+            first, number = self.pending.first, self.parts_taken
             self.parts_taken += 1
-            self._names = {task: name for task, name in self._names.items() if scope.needs_task(task)}
-            self._lending.trim(scope)
+            self.names.keep_only(scope.needs_task)
+            self._data.lending.trim(scope)
             if self.signer is not None:
                 self.signer.keep_only(scope.needs_task)
-            self._output_names = {
-                task: one for task, one in self._output_names.items() if task in self._names
-            }
         return Part(number, JobPart(first, {"checkpoint": packed}, []).to_wire(), uploads, 0)
 
-    def _is_kept(self, task: PendingTask, index: int, end: int) -> bool:
-        """Return whether the mesh is to keep the outputs of a task in a part that ends before task `end`."""
-        if task.is_kept or (task.is_kept is None and self._is_recorded):
-            return True
-        is_held = task.is_kept is None and self._table.is_wanted(index)
-        if not is_held and not (self.is_checkpointed and task.last_use >= end):
-            return False
-        self._table.mark_kept(index)
-        if not is_held:
-            self._table.dropped.append(index)  # released behind the later part that needs it
-        return True
-
     def _wait_for_room(self) -> None:
-        while self.is_full() and self._end is None and self.hurry():
+        while self.pending.is_full() and self._end is None and self.link.hurry():
             time.sleep(_FULL_LOOK_S)
 
     def _add(
@@ -907,33 +756,27 @@ class JobBuilder:
         is_repeated: bool = False,
         adopted: Future[Any] | None = None,
     ) -> Future[Any]:
-        offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
-        variables = self._variables if self.settings is None else self.settings.current()
-        given, completed = self._last_completed
-        if options is not given or offered != self._offered or variables is not self._variables:
-            self._variables = variables
-            self._offered = offered
-            completed = self._completed(options)  # its caches hash all options
-            self._last_completed = (options, completed)
-        options = completed
+        options = self.setup.complete(options, function, payload, inputs, is_repeated)
         manifest, fixed = None, self._fixed_inputs.get(options.environment)
         if fixed is None:
-            self._job_environments().prepare(options.environment, self.list_nodes)
-            manifest = self._job_environments().manifest_for(options.environment)
+            self.setup.job_environments().prepare(options.environment, self.link.list_nodes)
+            manifest = self.setup.job_environments().manifest_for(options.environment)
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
         items: Sequence[Data] = ()
-        if self._extend is not None:
+        if self.next.extend is not None:
             inputs = inputs or Inputs(self)
-            pending.payload, items = self._extend(payload, inputs)
+            pending.payload, items = self.next.extend(payload, inputs)
             pending.output_count += 2
-        if self.tolerated and inputs is not None:
-            pending.options = self._tolerating(options, inputs)
-        layers = self._layers_for(pending, None if adopted else inputs) if self.folder_layers else None
+        if self.next.tolerated and inputs is not None:
+            pending.options = self.next.tolerating(options, inputs)
+        layers = None
+        if self.files.folder_layers:
+            layers = self.files.layers_for(pending.options.environment, None if adopted else inputs)
         key = BROUGHT if self.keys is None else self._key(self.keys, pending, call, function, inputs, layers)
         with self._lock:
             if function is not None:
-                pending.function = self._function_task(function)
+                pending.function = self._data.add_function(function)
             is_call = kind == KIND_PYTHON and not payload.startswith(MARK)  # a range may end in any byte
             slices = slices_asked(payload) if names and is_call else 0
             if inputs is not None:
@@ -941,8 +784,9 @@ class JobBuilder:
                 self._number(inputs, pending)
                 pending.output_count = 1 if slices else pending.output_count
             own_count = len(flat)
-            if len(payload) >= REFERRED_BYTES_MIN and self.is_checkpointed and self.is_plain() and not names:
-                pending.is_lendable = self._lending.takes(pending, flat[::2])
+            is_checkpointed = self.retention.is_checkpointed
+            if len(payload) >= REFERRED_BYTES_MIN and is_checkpointed and self.is_plain() and not names:
+                pending.is_lendable = self._data.lending.takes(pending, flat[::2])
             flat += self._inputs_of(options.environment, manifest) if fixed is None else fixed
             flat += self._layer_inputs(layers) if layers else ()
             index = self._append(pending, key=key)
@@ -951,22 +795,14 @@ class JobBuilder:
             self._table.register(future)
             if names or fixed is None:
                 self._note_outputs(future, pending, names, slices, own_count)
-            if self.is_checkpointed and not is_repeated:  # which has added nothing to the caches
-                self._evicted += self._function_data.evict() + self._uploaded.evict()
-        if self.returned is not None:
-            self.returned.expect(future, inputs)
-        self._wake()
-        if adopted is None and self.is_full():
+            if is_checkpointed and not is_repeated:  # which has added nothing to the caches
+                self._data.evict()
+        if self.files.returned is not None:
+            self.files.returned.expect(future, inputs)
+        self.link.wake()
+        if adopted is None and self.pending.is_full():
             self._wait_for_room()
         return future
-
-    def _tolerating(self, options: TaskOptions, inputs: Inputs) -> TaskOptions:
-        positions = [
-            position
-            for position, source in enumerate(inputs.sources)
-            if isinstance(source, tuple) and source[0] in self.tolerated
-        ]
-        return changed(options, tolerated=tuple(positions)) if positions else options
 
     def _key(
         self,
@@ -977,65 +813,44 @@ class JobBuilder:
         inputs: Inputs | None,
         layers: list[Data] | None,
     ) -> bytes:
-        files, environments = b"", self._environments
+        files, environments = b"", self.setup.environments
         if environments and (workspace := environments.workspaces.get(task.options.environment)):
             files = keys.of_workspace(environments.latest(workspace), is_step=self._is_step(task))
         elif layers:
             files = b"".join([layer.key for layer in layers])
         return keys.of_task(task, call, function, inputs, files)
 
-    def _layers_for(self, task: PendingTask, inputs: Inputs | None) -> list[Data]:
-        assert self.folder_layers is not None, "its caller has looked"
-        layers = self.folder_layers(task.options.environment)
-        while inputs is not None and self.returned is not None and self.returned.detach(inputs):
-            layers = self.returned.layers_now(task.options.environment)
-        return layers
-
     def _layer_inputs(self, layers: list[Data]) -> list[int]:
-        return [number for layer in layers for number in (self._append_data(layer, False), 0)]
+        return [number for layer in layers for number in (self._data.add(layer, False), 0)]
 
     def _is_step(self, task: PendingTask) -> bool:
-        return self._extend is not None or (self.as_step is not None and task.options.validation is None)
-
-    def _completed(self, options: TaskOptions) -> TaskOptions:
-        if self.environment and not options.environment:
-            options = changed(options, environment=self.environment)
-        elif self.shares_folder and not options.pin:
-            environment = self._job_environments().in_folder_of(self.environment, options.environment)
-            options = changed(options, environment=environment)
-        if self.returned is not None and options.validation is None:  # a quorum's runs have other records
-            options = changed(options, environment=self.returned.as_step(options.environment))
-        # The steps of a graph have executors of their own in any case.
-        if self._is_exclusive and self.settings and not (self.is_named or options.pin or self.as_step):
-            options = changed(
-                options, environment=self._job_environments().of_this_program(options.environment)
-            )
-        return self._placed(self._with_catalog(self._with_settings(options)))
+        if self.next.extend is not None:
+            return True
+        return self.files.as_step is not None and task.options.validation is None
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:
         """Give a task its inputs, appending the data and groups among them."""
         may_cut = _suits_groups(task.options)
         may_share = len(inputs.sources) >= MEMBERS_MIN and self._may_group(task.options)
-        may_share = may_share and self.templates.keys().isdisjoint(
+        may_share = may_share and self.graph.templates.keys().isdisjoint(
             [source[0] for source in inputs.sources if isinstance(source, tuple)]
         )
         keys: set[bytes] = set()
         for kind, run in itertools.groupby(inputs.sources, type):
             if kind is tuple:
                 results = cast("list[tuple[int, int]]", list(run))
-                self.groups.number(results, task.inputs, may_cut, may_share, self.is_checkpointed)
+                self.groups.number(results, task.inputs, may_cut, may_share, self.retention.is_checkpointed)
                 continue
             for data in cast("Iterable[Data]", run):
                 if data.key in keys:  # equal results of two futures
-                    self._data.pop(data.key, None)
-                    self._packs.members.pop(data.key, None)
+                    self._data.forget(data)
                 keys.add(data.key)
-                task.inputs.extend((self._append_input(data), 0))
-        task.inputs.extend(self._packs.inputs_for(task.inputs))
+                task.inputs.extend((self._data.add_input(data), 0))
+        task.inputs.extend(self._data.packs.inputs_for(task.inputs))
 
     def _inputs_of(self, environment: bytes, manifest: Data | None) -> list[int]:
-        found = self._job_environments().inputs_of(environment, manifest)
-        if environment not in self._job_environments().workspaces:
+        found = self.setup.job_environments().inputs_of(environment, manifest)
+        if environment not in self.setup.job_environments().workspaces:
             self._fixed_inputs[environment] = found
         return found
 
@@ -1043,12 +858,11 @@ class JobBuilder:
         self, future: Future[Any], task: PendingTask, names: tuple[str, ...], slices: int, own_count: int
     ) -> None:
         if names:
-            self._output_names[future.index] = names
+            self.names.outputs[future.index] = names
         if slices:
             self.groups.sliced[future.index] = slices
-        workspace = (
-            self._environments.workspaces.get(task.options.environment) if self._environments else None
-        )
+        environments = self.setup.environments
+        workspace = environments.workspaces.get(task.options.environment) if environments else None
         if (
             workspace is not None
             and workspace.is_in_place
@@ -1058,38 +872,15 @@ class JobBuilder:
             sources: list[int] = []
             for source in task.inputs[:own_count:2]:
                 sources += self.groups.members_of(source) or [source]
-            version = self._job_environments().latest(workspace) if sources else None
-            self.expect_writes(future.index, workspace, future, sources, version)
+            version = self.setup.job_environments().latest(workspace) if sources else None
+            self._expect_writes(future.index, workspace, future, sources, version)
 
-    def _placed(self, options: TaskOptions) -> TaskOptions:
-        """Return options with their environment as the mesh gets it."""
-        if options.environment:
-            options = changed(options, environment=self._job_environments().placed(options.environment))
-        return at_level(options, OLDEST_LEVEL)  # for a leader of that level, which an older node may join
+    def _make_environments(self) -> JobEnvironments:
+        from swarm.client.specs.environments import JobEnvironments  # few jobs have any
 
-    def _append_input(self, data: Data) -> int:
-        """Return the task of an input. A session needs no packs: its backlog and checkpoints bound it."""
-        may_pack = self._meta.get("session") is not True and self.mesh_level() > 0
-        members = self._packs.members
-        if may_pack and data.key not in members and data.key not in self._data:
-            if self._packs.takes(data, self.memory_free()):
-                self._packs.add(data, self._append)
-        return members[data.key] if data.key in members else self._append_data(data, False)
-
-    def _add_pack(self, pending: PendingTask, upload: Upload) -> None:
-        self._pending_bytes += len(pending.payload) + upload.size
-        self._uploads.append(upload)
-
-    def _job_environments(self) -> JobEnvironments:
-        if self._environments is None:
-            from swarm.client.specs.environments import JobEnvironments  # few jobs have any
-
-            made = JobEnvironments(
-                self._append_data, self._append, self.is_checkpointed, cast("JobHost", self._owner)
-            )
-            with self._lock:
-                self._environments = self._environments or made  # type: ignore[redundant-expr]  # other threads
-        return self._environments
+        return JobEnvironments(
+            self._data.add, self._append, self.retention.is_checkpointed, cast("JobHost", self._owner)
+        )
 
     def _append(self, pending: PendingTask, is_own: bool = True, key: bytes = BROUGHT) -> int:
         index = self.task_count()
@@ -1098,83 +889,23 @@ class JobBuilder:
         if self.signer is not None and is_own:
             self.signer.sign(index, pending)
         if TEMPLATE_TAG in pending.options.tags:
-            self.templates[index] = pending
+            self.graph.templates[index] = pending
         else:
             self.run_count += pending.kind not in _UNRUN
-        if self._found is not None:
-            found = self._found[index] if index < len(self._found) else b""
-            if found != key:
-                raise Diverged
-            if key != BROUGHT and pending.kind != KIND_DATA:
-                self.found_runs.append(index)
-            self._names[index] = pending.name
+        if self.recording.found is not None:
+            self.recording.match(index, key, pending.kind)
+            self.names.by_task[index] = pending.name
             return index
         if self._end is not None:
             raise self._end.with_traceback(None)
-        if len(self._names) + len(self._bundled_names) >= TASKS_MAX or index + 1 >= INDEX_MAX:
+        if len(self.names.by_task) + len(self.names.bundled) >= TASKS_MAX or index + 1 >= INDEX_MAX:
             raise GraphError(
                 f"{pending.name!r} would be task {index + 1} of this session, and a job has at most "
                 f"{TASKS_MAX} at a time and {INDEX_MAX - 1} in all; open another session with swarm.connect()"
             )
-        self._names[index] = pending.name
-        for source in pending.inputs[::2]:
-            if self._first_pending <= source < index:
-                self._pending[source - self._first_pending].last_use = index
-        self._pending_bytes += len(pending.payload) + pending.upload_size
-        self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
+        self.names.by_task[index] = pending.name
+        self.pending.append(index, pending)
         return index
-
-    def _append_data(self, data: Data, is_kept: bool | None, key: bytes = BROUGHT) -> int:
-        if is_kept is False:
-            known = self._data.get(data.key, self._uploaded.get(data.key))
-            if known is not None:
-                return known
-        is_inline = data.size <= INLINE_SIZE_MAX
-        pending = PendingTask(KIND_DATA, data.name, -1, data.payload(), [], 1, make_options(), is_kept)
-        if not is_inline:
-            pending.upload_size = data.size
-            pending.is_kept = self.is_checkpointed if is_kept is False else is_kept  # while it is cached
-        index = self._append(pending, key=key)
-        if self.is_checkpointed:
-            self._lending.data.add(index)
-        if is_inline and data.file is not None:
-            pending.shelve(data)
-        if not is_inline and self._found is None:
-            self._uploads.append(Upload(index, data.data, data.encoding, data.key[:-1], file=data.file))
-            before = self._pending_bytes - len(pending.payload) - data.size
-            if before <= PART_UPLOAD_BYTES_MAX < self._pending_bytes:
-                self.hurry()  # the network works while the rest of a map is pickled
-        if is_kept is False and is_inline:
-            self._data[data.key] = index
-        elif is_kept is False:
-            self._uploaded.put(data.key, index, data.size)
-        return index
-
-    def _function_task(self, data: Data) -> int:
-        """Return the task that has the bytes of a function."""
-        index = self._function_data.get(data.key)
-        if index is None:
-            index = self._append_data(data, True)
-            self._function_data.put(data.key, index, len(data.data))
-        return index
-
-    def _inspect(
-        self, options: TaskOptions, function: Data | None, payload: bytes, inputs: Inputs | None
-    ) -> str:
-        """Search a task for the names of variables, and return what `Following.offered` does."""
-        self._last_call = None
-        is_code = function is None or function is not self._searched or _GLOBAL in payload
-        if self.settings is not None and not options.pin and (is_code or inputs is not None):
-            values = [function, *(inputs.sources if inputs else ())]
-            self.settings.note(options.environment or self.environment, [payload] * is_code, values)
-            self._searched = function
-        return "" if self.following is None else self.following.offered()
-
-    def _with_settings(self, options: TaskOptions) -> TaskOptions:
-        if self.settings is None or options.pin:  # a call on one node is about that node
-            return options
-        environment = self.settings.applied(options.environment, self.is_named)
-        return options if environment is options.environment else changed(options, environment=environment)
 
     def _add_built(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None
@@ -1183,8 +914,8 @@ class JobBuilder:
         if future is not None and self._is_at_hand(future.job):
             return future
         options = task.options
-        if self.as_step is not None and (options.environment or options.validation is not None):
-            options = self.as_step(options, self._extend is not None)
+        if self.files.as_step is not None and (options.environment or options.validation is not None):
+            options = self.files.as_step(options, self.next.extend is not None)
         if isinstance(task, Program):
             future = self._add_program(replace(task, options=options), needs)
         else:
@@ -1200,9 +931,9 @@ class JobBuilder:
         for need in needs:
             inputs.add(need)
         options = options_of(program)
-        if self.following is not None:
-            options = self._inside(
-                options, self.following.for_program(options.environment or self.environment)
+        if self.setup.following is not None:
+            options = self.setup.inside(
+                options, self.setup.following.for_program(options.environment or self.setup.environment)
             )
         self.guard.add_other(self.task_count())
         return self._add(kind, program.name, None, content, inputs, options, names)

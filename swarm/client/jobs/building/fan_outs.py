@@ -99,7 +99,7 @@ class GraphFanOuts:
 
     def ends_of(self, node: Hashable) -> list[int]:
         """Return the tasks that end when all tasks of a node have, in whatever way."""
-        return [self.join(node, True)] if node in self._columns else self._builder.tasks_of(node)
+        return [self.join(node, True)] if node in self._columns else self._builder.graph.tasks_of(node)
 
     def is_chained(self, task: GraphTask) -> bool:
         """Return whether some tasks follow single items of a node."""
@@ -111,14 +111,14 @@ class GraphFanOuts:
             return work
         if not (inspect.isgeneratorfunction(work.function) or inspect.isasyncgenfunction(work.function)):
             return work
-        given = work.options.environment or self._builder.environment
+        given = work.options.environment or self._builder.setup.environment
         environment = with_variables(given, {FANS_OUT_VARIABLE: task.name()}, self._job)
         return replace(work, options=changed(work.options, environment=environment))
 
     def waits_of(self, task: GraphTask, used: Mapping[Hashable, bool]) -> Sources:
         """Return what a node waits for, and let the nodes before it stand for what it gets of them.
 
-        Also sets `JobBuilder.tolerated`. `used` are the nodes whose results are among its arguments.
+        Also sets `NextTasks.tolerated`. `used` are the nodes whose results are among its arguments.
         """
         waits: list[int] = []
         tolerated = set[int]()
@@ -128,7 +128,7 @@ class GraphFanOuts:
                 column = self._columns.get(source)
                 tasks = [column.template if column else self._items_of(source).root]
             elif source not in self._columns:
-                tasks = self._builder.tasks_of(source)
+                tasks = self._builder.graph.tasks_of(source)
             elif source in used:
                 tasks = [self.collector(source, edge.allows_failure).task]
             else:
@@ -142,7 +142,7 @@ class GraphFanOuts:
             joins = [self.join(source, True) for source in sources]
             waits += joins
             tolerated.update(joins)
-        self._builder.tolerated = tolerated
+        self._builder.next.tolerated = tolerated
         return tuple([(index, 0) for index in waits])
 
     def template_of(
@@ -157,9 +157,9 @@ class GraphFanOuts:
             items = self._common_items(task)
         else:
             items = self._lists[task.key] = self._own_items(task, work, waits)
-            self._builder.nodes[task.key] = items.root
+            self._builder.graph.nodes[task.key] = items.root
         passed = [edge for edge in task.edges if edge.is_each and not edge.is_order_only]
-        values = [self._builder.nodes[edge.source] for edge in passed if edge.source not in used]
+        values = [self._builder.graph.nodes[edge.source] for edge in passed if edge.source not in used]
         if isinstance(work, Program) and len(values) > 1:
             raise GraphError("a command takes one item; give its other edges with each=True order_only=True")
         self._items = items
@@ -181,7 +181,7 @@ class GraphFanOuts:
         is_joined = task.is_command() and (task.has_items() or task.key in self._feed_commands)
         collect = splitting.concatenate if is_joined else splitting.collect
         self._columns[task.key] = _Column(self._items, task.name(), template.task, collect)
-        self._builder.fan_outs[task.key] = [template.task]
+        self._builder.graph.fan_outs[task.key] = [template.task]
         if len(self._columns) + len(self._lists) >= COLUMNS_MAX:
             raise GraphError(f"a graph has at most {COLUMNS_MAX // 2:,} nodes that fan out; split it")
 
@@ -189,8 +189,8 @@ class GraphFanOuts:
         """Let each node stand for its collector, if it has one."""
         for node, column in self._columns.items():
             collector = self._collectors.get((node, False)) or self._collectors.get((node, True))
-            self._builder.nodes[node] = collector.task if collector else column.template
-            self._builder.fan_outs[node] += [collector.task] if collector else []
+            self._builder.graph.nodes[node] = collector.task if collector else column.template
+            self._builder.graph.fan_outs[node] += [collector.task] if collector else []
         names = [task.name() for task in self._tasks.values() if task.fans_out()]
         self._job.meta[FAN_OUTS] = names
 
@@ -215,14 +215,14 @@ class GraphFanOuts:
                 Group(Members((join,), None, ITEMS_MAX)),
             )
             name = f"{column.name} (with errors)" if is_tolerant else column.name
-            self._builder.tolerated = set()
+            self._builder.next.tolerated = set()
             self._collectors[node, is_tolerant] = self._builder.add_call(
                 column.collect, args, {}, _OPTIONS, name
             )
         return self._collectors[node, is_tolerant]
 
     def _stand_for(self, node: Hashable, task: int) -> None:
-        self._builder.nodes[node] = task
+        self._builder.graph.nodes[node] = task
         work = self._tasks[node].attributes.get("task")
         if isinstance(work, (Call, Program)) and work.future is not None:
             work.future = Future(self._job, task)
@@ -248,9 +248,9 @@ class GraphFanOuts:
         """Return those in the result of a node that does not fan out."""
         if node not in self._lists:
             task = self._tasks[node]
-            result = self._results[node] = self._builder.nodes[node]
+            result = self._results[node] = self._builder.graph.nodes[node]
             function = splitting.split_lines if task.is_command() else splitting.split
-            self._builder.tolerated = set()
+            self._builder.next.tolerated = set()
             self._lists[node] = self._add_split(task, function, (Future(self._job, result),), ())
         return self._lists[node]
 

@@ -22,7 +22,7 @@ from typing import Any, Final, final
 
 import trio
 
-from swarm.client.jobs.building.builder import PENDING_COUNT_MAX
+from swarm.client.jobs.building.pending import PENDING_COUNT_MAX
 from swarm.client.jobs.futures import Future, settle_quietly
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.range_sizes import SIZE_MIN, RangeSizes
@@ -164,7 +164,7 @@ class ArrayTask:
         self._mesh = mesh
         self._function = function
         # Held items leave later, but see the folder that the others see.
-        self._options = changed(options, environment=options.environment or job.builder.environment)
+        self._options = changed(options, environment=options.environment or job.builder.setup.environment)
         self._context = contextvars.copy_context()
         self._lock = threading.Condition(threading.Lock())
         self._paused_until = 0.0
@@ -221,7 +221,7 @@ class ArrayTask:
                 room -= len(call) + 200
                 if room < 0:
                     room, most = HELD_BYTES_MAX, min(PENDING_COUNT_MAX, 8 * HELD_BYTES_MAX // len(call))
-                    while len(held) > most and self._is_open and job.builder.hurry():
+                    while len(held) > most and self._is_open and job.builder.link.hurry():
                         time.sleep(_FULL_LOOK_S)
         finally:
             self.close()
@@ -270,7 +270,7 @@ class ArrayTask:
         No ranges leave meanwhile, or whoever passes all items to a task would wait for them all.
         """
         one = item.range
-        if one is not None and self.job.builder.hurry():
+        if one is not None and self.job.builder.link.hurry():
             self._paused_until = one.sent_at + REPORT_WAIT_S
             with self._lock:
                 self._lock.wait_for(
@@ -376,7 +376,7 @@ class ArrayTask:
         self._is_hungry = not self._held
 
     def _send_singles(self, count: int) -> None:
-        while count > 0 and self._held and not self.job.builder.is_full():
+        while count > 0 and self._held and not self.job.builder.pending.is_full():
             item = self._held[0]  # it stays here if the job refuses it, for `end` to settle
             if item.index < 0 and not item.done():
                 self.task_of(item)

@@ -37,7 +37,7 @@ def empty_job():
         node_name=bytes.hex,
     )
     job = new_job(owner, "", is_session=False)
-    job.builder.mesh_level, job.builder.memory_free = lambda: LEVEL, lambda: 64_000
+    job.builder.link.depend_on_mesh(lambda: LEVEL, lambda: 64_000)
     return job
 
 
@@ -127,7 +127,7 @@ def test_bundles_change_neither_the_parts_nor_the_id_of_a_job(run_map):
         plain.builder.bundle = lambda: None
         named = empty_job()
         for job in (bundled, plain, named):
-            job.builder.part_tasks = 33
+            job.builder.link.part_tasks = 33
             work.fill(job)
         assert named.builder.content() == plain.builder.content()
         blobs = [part.blob for part in parts_of(bundled)]

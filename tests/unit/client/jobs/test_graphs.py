@@ -49,7 +49,7 @@ def test_a_graph_becomes_a_job(job: ClientJob) -> None:
     assert part.total == 1
     tasks = {task.name: task for task in job_part_untrusted(part.blob).tasks if task.kind != KIND_DATA}
     assert arguments(tasks["sum"].payload) == ((("input", 0), ("input", 1)), {})
-    assert tasks["after"].inputs == [job.builder.nodes["sum"], 0]
+    assert tasks["after"].inputs == [job.builder.graph.nodes["sum"], 0]
     assert arguments(tasks["after"].payload) == ((), {})
     assert [tasks[name].is_kept for name in ("a", "b", "sum", "after")] == [True, False, False, True]
     assert tasks["after"].options.retries == 3
@@ -69,7 +69,7 @@ def test_the_work_of_a_node_is_an_argument_of_another(job: ClientJob) -> None:
     tasks = {task.name: task for task in take(job).tasks if task.kind != KIND_DATA}
     assert list(tasks) == ["cc", "halve", "ld", "sum"]
     assert job.builder.run_count == 4, "each runs once"
-    nodes = job.builder.nodes
+    nodes = job.builder.graph.nodes
     assert tasks["ld"].inputs == [nodes["compile"], 1, nodes["compile"], 0]
     assert arguments(tasks["sum"].payload) == (([("input", 0)], ("input", (1, False))), {})
     assert tasks["sum"].inputs == [nodes["halve"], 1, nodes["compile"], 0, nodes["halve"], 0]
@@ -118,8 +118,8 @@ def test_workflows(job: ClientJob) -> None:
     assert list(kept) == ["root"]
     tasks = {task.name: task for task in take(job).tasks if task.kind != KIND_DATA}
     assert (tasks["make"].options.cpus, tasks["make"].options.memory_bytes) == (2.0, 10**7)
-    assert tasks["use"].inputs[:2] == [job.builder.nodes["make"], 1]
-    assert tasks["sum"].inputs == [job.builder.nodes["use"], 0]
+    assert tasks["use"].inputs[:2] == [job.builder.graph.nodes["make"], 1]
+    assert tasks["sum"].inputs == [job.builder.graph.nodes["use"], 0]
     assert arguments(tasks["root"].payload) == ((("input", 0),), {})
 
 
@@ -134,7 +134,7 @@ def test_workflows_call_own_executors(job: ClientJob) -> None:
     kept = add_graph(job, read_graph(document), [], {})
     assert list(kept) == ["a", "b"]
     tasks = {task.name: task for task in take(job).tasks}
-    link = job.builder.nodes["link"]
+    link = job.builder.graph.nodes["link"]
     assert (tasks["a"].kind, tasks["a"].options.tags) == (KIND_FOREIGN, ("executor=images",))
     assert tasks["a"].inputs == [link, 0]
     assert tasks["b"].inputs[:2] == [link, 1]
@@ -239,7 +239,7 @@ def test_results_are_appended_in_the_order_of_the_edges(job: ClientJob) -> None:
     add_graph(job, read_graph(graph), (), {})
     last = take(job).tasks[-1]
     sources = [last.inputs[2 * position] for _, position in arguments(last.payload)[0]]
-    assert sources == [job.builder.nodes[name] for name in "bca"]
+    assert sources == [job.builder.graph.nodes[name] for name in "bca"]
 
 
 def test_only_the_same_work_under_the_same_word_is_the_same_job(owner: FakeOwner) -> None:

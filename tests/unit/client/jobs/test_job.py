@@ -81,7 +81,7 @@ def test_a_call_is_its_function_once_and_itself(job: ClientJob, owner: FakeOwner
     assert part.meta["name"] == "test"
     assert owner.wakes >= 2
     assert [future.task for future in held] == [1, 2]
-    assert not job.builder.has_pending()
+    assert not job.builder.pending.tasks
     assert job.builder.take_part() is None
 
 

@@ -78,6 +78,6 @@ def test_an_item_in_a_range_becomes_an_argument_without_keeping_back_a_task():
     job.builder.add_call(abs, (futures[7],), {}, make_options(), "abs")
     tasks = job_part_untrusted(job.builder.take_part().blob).tasks
     assert tasks[futures[7].index].inputs == [one.future.index, 0, one.future.index, 1]
-    assert not job.builder.has_pending()
+    assert not job.builder.pending.tasks
     array._take(one, report(5, STOP_END))
     assert array._send_range(10).items == [*futures[5:7], *futures[8:]], "its sequel makes the call"

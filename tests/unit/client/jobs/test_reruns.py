@@ -13,7 +13,6 @@ import pytest
 import swarm
 from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.errors import Diverged, Refused
-from swarm.client.jobs.building.task_keys import TaskKeys
 from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
@@ -56,7 +55,7 @@ def test_what_is_submitted_again_is_found_and_not_sent() -> None:
     job = second_life(first_life("a", "b"))
     tell(job, success(2, "B"))
     first, second = call(job, str.upper, "a"), call(job, str.upper, "b")
-    assert not job.builder.has_pending()
+    assert not job.builder.pending.tasks
     assert second.result(0) == "B", "what was told before somebody asked is there"
     tell(job, success(1, "A"))
     assert first.result(0) == "A"
@@ -74,7 +73,7 @@ def test_another_order_another_argument_and_more_are_new(words: tuple[str, ...])
         call(job, str.upper, word)
     with pytest.raises(Diverged):
         call(job, str.upper, words[len(same)])
-    assert not job.builder.has_pending()
+    assert not job.builder.pending.tasks
 
 
 def test_another_function_of_the_same_name_is_other_work() -> None:
@@ -205,7 +204,7 @@ def test_the_files_of_a_graph_wait_for_a_leader(tmp_path) -> None:
 
 def graph_job(*words: str) -> tuple[ClientJob, dict[Any, Any], list[int]]:
     job = ClientJob(NEW, {"on_error": "fail"}, FakeOwner())
-    job.builder.keys = TaskKeys(job.builder, is_graph=True)
+    job.builder.key_graph()
     graph = networkx.DiGraph()
     for word in words:
         graph.add_node(word, task=swarm.task(str.upper if word < "c" else str.title, word * 2))
@@ -221,7 +220,7 @@ def test_a_graph_whose_nodes_come_in_another_order_gets_the_right_results() -> N
     mesh = FakeMesh([row])
     assert pick_up_graph(mesh, job, PARENT, kept) == []
     assert mesh.asked[0][1]["graph"] == content
-    assert (job.job, job.builder.has_pending()) == (OLD, False)
+    assert (job.job, job.builder.pending.tasks) == (OLD, [])
     tell(job, *[success(future.task, word) for word, future in old.items()])
     assert {word: future.result(0) for word, future in futures.items()} == {"a": "a", "b": "b", "c": "c"}
     assert [future.task_name() for future in futures.values()] == ["c", "b", "a"]

@@ -55,7 +55,7 @@ def digest(step=1, x=0, edges=("a", "b"), twins=(0, 1), large=0, keep=(), **opti
     graph.add_node("nested", task=swarm.task(list, [*inner, *[inner[at] for at in twins]]))
     graph.add_node("command", command=["echo", "hello"])
     job = new_job(FakeOwner(), "graph", is_session=False)
-    job.builder.keys = TaskKeys(job.builder, is_graph=True)
+    job.builder.key_graph()
     kept = add_graph(job, read_graph(graph), keep, {})
     return job.builder.keys.of_graph([future.task for future in kept.values()], "fail").hex()
 

@@ -15,7 +15,7 @@ from tests.unit.client.client_harness import FakeOwner, take
 def test_a_level_travels_with_its_task_and_rules_out_lower_nodes(level):
     job = ClientJob(b"j" * 10, {}, FakeOwner())
     future = job.builder.add_task(swarm.task(abs, -1))
-    job.builder._pending[future.task].options = at_level(TaskOptions(tags=("a=b",)), level)
+    job.builder.pending.tasks[future.task].options = at_level(TaskOptions(tags=("a=b",)), level)
     options = take(job).tasks[future.task].options
     assert (options.level, options.tags) == (level, ("a=b",))
     assert job.builder.level == level

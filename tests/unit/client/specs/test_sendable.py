@@ -95,7 +95,7 @@ def test_a_refused_task_leaves_nothing_behind() -> None:
     for call in (named(BAD), named("fine")):
         with pytest.raises(ConfigError):
             made.builder.add_call(call, (), {}, make_options(), BAD)
-    assert not made.builder.has_pending()
+    assert not made.builder.pending.tasks
     made.builder.add_call(max, (1, 2), {}, make_options(), "größer ✓")
     assert take(made).tasks[-1].name == "größer ✓"
 

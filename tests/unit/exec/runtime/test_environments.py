@@ -198,7 +198,7 @@ def test_tasks_get_what_their_environment_needs_once(tmp_path: Path) -> None:
     make(tmp_path, {"helper.py": "x = 1"})
     job = ClientJob(b"j" * 10, {}, FakeOwner())
     chosen = {"py_modules": [str(tmp_path / "helper.py")], "requirements": ["x==1"], "env_vars": {"A": "1"}}
-    job.builder.environment = packed_environment(chosen)
+    job.builder.setup.use_environment(packed_environment(chosen))
     held = [call(job, len, [1]), call(job, len, [2])]
     part = take(job)
     kinds = [task.kind for task in part.tasks]
