@@ -42,7 +42,7 @@ class Output(Record):
     Attributes:
         unstarted: in the first output of a command or script, the programs that it could not start.
             Here they last as long as the result does.
-        record: in the first output of a function of a submitted script's graph, its packed `TaskRecord`.
+        record: in the first output of a task, some or all of its record (`swarm.workspace.steps.records`).
     """
 
     __slots__ = ("data", "digest", "encoding", "record", "size", "unstarted")

@@ -84,7 +84,7 @@ PLACE: Final = "place"
 LINEAGE: Final = "lineage"
 """Likewise of such a graph, for the graphs of its tasks; see `swarm.client.reuse.lineage`."""
 RECORD: Final = "record"
-"""In a program's payload: its last output says what it has used (`swarm.workspace.steps.task_record`).
+"""In a program's payload: its last output says what it has used (`swarm.workspace.steps.records`).
 It is the last key, so a leader need not decode the payload."""
 _RECORD_ENDING: Final = pack({RECORD: True})[1:]
 TASKS_MAX: Final = 2_000_000

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarm.trees.descriptors import reading
 from swarm.trees.originals import digest_and_size
+from swarm.wire.facts import digest_of
 from swarm.workspace.manifest import Entry
 from swarm.workspace.tracing.trace import Trace
 
@@ -138,6 +139,13 @@ def version_of(entry: Entry | None) -> tuple[int, ...]:
     if entry is None:
         return ()
     return (stat.S_IFDIR,) if entry.is_folder else entry[:4]
+
+
+def seen_of(entry: Entry) -> Seen:
+    """Return what a run finds at a folder or a link."""
+    if entry.is_folder:
+        return Seen(version_of(entry), b"")
+    return Seen((entry.mode, *entry.data), digest_of(entry.data))
 
 
 def version_at(path: Path) -> tuple[int, ...]:

@@ -131,7 +131,7 @@ def test_an_update_takes_a_new_time_for_a_change():
     job = run("submit", "--workspace", "--json", "flow.json")["job"]
     os.utime("data/a.txt", (11 * 10**8, 11 * 10**8))
     second = run("retry", "--update", "--json", job)
-    assert second["ran"] == ["copy", "date", "stamp"]
+    assert second["ran"] == ["copy", "date"]  # the time that the job itself has given d.txt does not count
     assert run("retry", "--update", second["job"]).stdout == "2004\n"
 
 

@@ -303,6 +303,53 @@ def test_an_edit_of_a_file_that_no_item_names_is_not_applied_twice(project):
     assert project.run("retry", "--update", first.job).out == "baa"
 
 
+def test_a_map_runs_a_task_again_that_has_written_outside_its_folder(project, tmp_path):
+    words = ("map", "--reuse", "--unchecked", "--range=1", "--", "sh", "-c", f"echo row >> {tmp_path}/log")
+    project.run(*words), project.run(*words)
+    assert (tmp_path / "log").read_text() == "row\nrow\n"
+
+
+def test_a_map_follows_the_links_and_folders_that_its_tasks_read(project):
+    project.write({"a/in": "1", "b/in": "2", "old": "3", "new": "4"})
+    (project.folder / "link").symlink_to("old")
+    script = f"cat $0/in link > $0/out; echo $0 {TOKEN}"
+    first = project.run("map", "--unchecked", "a", "b", "--", "sh", "-c", script, "{}")
+    project.write({"b/in": "5"})
+    second = project.run("retry", "--update", first.job)
+    assert second.reused_from(first) == {"a"}, second.err
+    (project.folder / "link").unlink(), (project.folder / "link").symlink_to("new")
+    project.run("retry", "--update", second.job)
+    assert [(project.folder / name).read_text() for name in ("a/out", "b/out")] == ["14", "54"]
+
+
+def test_a_map_in_the_home_folder_does_not_run_on_its_own_results(project, monkeypatch):
+    monkeypatch.setenv("HOME", str(project.folder))
+    project.write({"a": "1\n", "b": "bad\n"})
+    script = "grep -qv bad $0 && sed -i s/^/x/ $0"
+    first = project.run("map", "a", "b", "--", "sh", "-c", script, "{}", code=1)
+    project.write({"b": "2\n"})
+    assert "'a'" in project.run("retry", "--update", first.job, "--env", "MODE=fast", code=1).err
+    project.run("retry", "--update", first.job)
+    assert [(project.folder / name).read_text() for name in "ab"] == ["x1\n", "x2\n"]
+
+
+def test_an_update_stops_at_a_task_that_has_no_record_of_its_changes(project):
+    project.write({"a": "a"})
+    script = "sed -i s/a/aa/ a; touch $(head -c 24000 /dev/urandom | od -An -tx8 -w16 | tr -d ' ')"
+    first = project.run("map", "--quorum=1", "--range=1", "--", "sh", "-c", script)
+    assert "twice" in project.run("retry", "--update", first.job, code=1).err
+    assert (project.folder / "a").read_text() == "aa"
+
+
+@pytest.mark.parametrize(("script", "code"), [("echo b >> a", 1), ("sed -i s/a/ab/ a", 1), ("cp a b", 0)])
+def test_the_update_of_a_single_command_does_not_repeat_its_change(project, script, code):
+    project.write({"a": "a"})
+    first = project.run("submit", "--command", "--", "sh", "-c", script)
+    saved = (project.folder / "a").read_text()
+    project.run("retry", "--update", first.job, code=code)
+    assert (project.folder / "a").read_text() == saved
+
+
 def test_a_checkpoint_does_not_undo_an_edit(project):
     script = """
 import os, pathlib

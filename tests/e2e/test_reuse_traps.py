@@ -11,8 +11,10 @@ import sys
 
 import pytest
 
-from swarm.exec.runtime.reuse.recording import record_of
+from swarm.exec.runtime.reuse.recording import Places, dependencies_of
+from swarm.trees.layout import Layout
 from swarm.workspace.observations import unobserved
+from swarm.workspace.observer import Begun
 from swarm.workspace.tracing.trace import Trace
 from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
 from tests.e2e.test_reuse import runs, script
@@ -263,7 +265,8 @@ def test_a_folder_that_another_process_has_made_first_is_no_miss(tmp_path):
     (tmp_path / "used").mkdir()
     (tmp_path / "other").mkdir()
     seen = unobserved()._replace(missed=missed, written=written)
-    record = record_of(Trace(), seen, tmp_path / "work", None, tmp_path / "node", [])
+    folders = Places(tmp_path / "work", Layout(), tmp_path / "node", [])
+    record = dependencies_of(Trace(), seen, {}, Begun([], [], []), folders)
     assert [file.name for file in record.node_files] == [f"{tmp_path}/absent", f"{tmp_path}/other"]
 
 

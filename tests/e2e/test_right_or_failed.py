@@ -192,7 +192,7 @@ with swarm.connect() as mesh:
 
 @pytest.mark.parametrize("option", ["--quorum 1", ""])
 def test_a_map_with_a_quorum_or_many_tasks_is_checked(typed, option):
-    limit = "from swarm.cli.submit import map_tasks; map_tasks.RECORDED_TASKS_MAX = 1\n" * (not option)
+    limit = "from swarm.cli.submit import map_tasks; map_tasks.REUSABLE_TASKS_MAX = 1\n" * (not option)
     start = f"{limit}import runpy; runpy.run_module('swarm', run_name='__main__')"
     line = f"python start.py map {option} --range 1-2 -- sh -c"
     assert typed(f"{line} 'echo {{}} > {{}}.a; cat {{}}.a'", start=start).stdout == "1\n2\n"

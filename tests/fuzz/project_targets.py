@@ -31,9 +31,9 @@ from swarm.wire.lent_calls import LentCalls
 from swarm.wire.stacks import Delivery, Stack, packed_stack, stack_untrusted
 from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, folder_name_untrusted, manifest_untrusted
+from swarm.workspace.steps.dependencies import Dependencies
 from swarm.workspace.steps.layers import layer_untrusted
-from swarm.workspace.steps.records import StepRecord, step_records_untrusted
-from swarm.workspace.steps.task_record import task_record_untrusted
+from swarm.workspace.steps.records import StepRecord, record_untrusted, step_records_untrusted
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import empty_folder, reader, saved
 
@@ -137,9 +137,10 @@ def _layout(data):
 
 
 def _task_record(data):
-    record = task_record_untrusted(zlib.compress(data))
-    assert all(isinstance(name, str) for name in (*record.read, *record.written, *record.versions))
-    assert all(one.change() for one in sorted({*record.node_files}))
+    if (record := record_untrusted(zlib.compress(data))) is None:
+        raise DecodeError("it is no record")
+    assert all(isinstance(name, str) for name in (*record.dependencies.files, *record.dependencies.asked))
+    assert all(one.change() for one in sorted({*record.dependencies.node_files}))
 
 
 def _step_records(data):
@@ -220,16 +221,17 @@ TARS = [
     _header("é", tarfile.DIRTYPE) + _header("b", tarfile.REGTYPE) + _header("c", tarfile.LNKTYPE, "b"),
 ]
 ORIGINALS = pack_originals({"a/b": Original(bytes(16), 3)}).encode()
-TASK_RECORD = pack(
-    ["pi", "", *[["a"]] * 4, {"a": [1, 2]}, {"a": b"1"}, {}, ["*"], [["sh", "/bin", "1"]], True, {}]
+DEPENDENCIES = Dependencies(
+    "pi", files={"a": [[1, 2], b"1", False, True, False]}, sought=["*"], node_files=[["sh", "/bin", "1"]]
 )
+TASK_RECORD = pack([list(DEPENDENCIES), False, ["b"]])
 
 PROJECT_TARGETS = [
     reader("task-record", _task_record, [TASK_RECORD], (DecodeError,), MSGPACK),
     reader(
         "step-records",
         _step_records,
-        [pack([list(StepRecord((1, 0), (0,), "a", "a"))])],
+        [pack([list(StepRecord((1, 0), (0,), "a", "a")[:-1])])],
         (DecodeError,),
         MSGPACK,
     ),

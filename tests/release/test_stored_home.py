@@ -234,7 +234,7 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_added_folders_and_records_of_runs_and_calls(release, node)
     if release in RELEASES[6:]:
         check_steps_and_checkpoints_of_scripts(node)
-        check_failed_jobs_reuse_their_finished_work(node)
+        check_failed_jobs_are_updated(node)
     if release in RELEASES[7:]:
         check_submitted_graphs_keep_their_finished_tasks(release, node)
     if release in RELEASES[8:]:
@@ -390,7 +390,7 @@ def update_and_attach(node, name):
         return output, recorder.run(home, "-m", "swarm", "logs", again.strip(), "--json")
 
 
-def check_failed_jobs_reuse_their_finished_work(node):
+def check_failed_jobs_are_updated(node):
     project = node.host.folder / "flows"
     facts = read(node.host.folder / "facts.json")
     (project / "setting").write_text("right\n")
@@ -398,9 +398,8 @@ def check_failed_jobs_reuse_their_finished_work(node):
 
     assert printed["mended"] == "".join((project / f"mended.{number}").read_text() for number in (1, 2, 3))
     assert (project / "item.3").exists()
-    if facts["shell"] == recorder.shell_digest():  # another shell is a reason to run again
-        names = ["item.0", "item.1", "item.2"]  # an update runs all steps of an earlier release's workflow
-        assert [(project / name).read_text() for name in names] == [facts["finished"][name] for name in names]
+    for name in ("item.0", "item.1", "item.2"):  # an update runs all tasks of an earlier release again
+        assert (project / name).read_text() not in ("", facts["finished"][name])
 
 
 def check_submitted_graphs_keep_their_finished_tasks(release, node):

@@ -10,7 +10,6 @@ from swarm.cli.jobs.detached.destinations import note_saved, remember_destinatio
 from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.retrying.submissions import running_update, submission_of
 from swarm.cli.jobs.saving.delivery import Delivery, default_folder
-from swarm.cli.jobs.saving.map_conflicts import report_conflicts
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
@@ -111,7 +110,7 @@ def show_end(
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data, delivery.origins)
-    stale = report_conflicts(opened, tasks, delivery.save, bool(failed)) if row.get("is_map") else []
+    stale = report_edges_of_map(opened, tasks, row)
     stale += [name for name in delivery.report_faults() if name not in stale]
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
@@ -146,6 +145,27 @@ def show_end(
     elif not is_faulty and (last := _usage(opened, row, stopwatch, is_reused)):
         complain(last)
     return 1 if is_faulty else 0
+
+
+def report_edges_of_map(opened: Mesh, results: Listing, row: Row) -> list[str]:
+    """If a job is a map, name the files that one task has used and another has changed, and return them."""
+    if not (row.get("is_map") and any(map(has_files, results))):
+        return []
+    from swarm.client.management.task_records import map_records
+    from swarm.client.specs.allowed_misses import allows_missing
+    from swarm.workspace.steps.edges import missing_edges
+    from swarm.workspace.steps.ended_tasks import as_items
+
+    records = as_items(map_records(opened, results, bool(row["tasks"]["failed"])))
+    if allows_missing():
+        records = [record._replace(listed={}) for record in records]
+    edges = missing_edges(records)
+    for edge in edges:
+        cure = "or use a second map"
+        if edge.use.startswith("lists"):
+            cure += "; --allow-missing accepts listings as they are"
+        complain(f"missing edge: {edge}, {cure}")
+    return [edge.file for edge in edges]
 
 
 def _show_failed_end(

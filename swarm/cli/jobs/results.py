@@ -10,9 +10,9 @@ import click
 
 from swarm.cli.jobs.detached.destinations import note_saved, recorded_destination, restore_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
+from swarm.cli.jobs.ending import report_edges_of_map
 from swarm.cli.jobs.save_options import keep_newer_option, save_options
 from swarm.cli.jobs.saving.delivery import Delivery
-from swarm.cli.jobs.saving.map_conflicts import report_conflicts
 from swarm.cli.jobs.saving.result_text import described
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
@@ -119,8 +119,8 @@ def results_command(
             delivery.report_fetched(opened, tasks)
             note_saved(row["job"], delivery)
         missed = report_missed(opened, listing)
-        if delivery.save and row.get("is_map"):
-            missed += report_conflicts(opened, listing, delivery.save, bool(row["tasks"]["failed"]))
+        if delivery.save:
+            missed += report_edges_of_map(opened, listing, row)
         missed += delivery.report_faults() + delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]

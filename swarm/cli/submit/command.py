@@ -177,6 +177,7 @@ def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgume
         **options,
     )
     built.lacks_stdin = piped is None
+    built.is_recorded = args.is_tree  # so that an update does not repeat its changes
     name = Path(words[0]).name
 
     def fill(job: ClientJob) -> Kept:

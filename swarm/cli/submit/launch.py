@@ -178,9 +178,9 @@ def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple
     if update and not work.has_steps:
         update.reuse(opened, job, submission, args, work.environment())
     elif work.is_map and args.reuse and submission is not None:
-        from swarm.cli.jobs.retrying.update import reuse_commands
+        from swarm.cli.jobs.retrying.finished_commands import leave_out_finished
 
-        reuse_commands(opened, job, submission, args, work.environment())
+        leave_out_finished(opened, job, submission, args, work.environment())
     work.offer()
     return kept, submission
 

@@ -25,6 +25,7 @@ from swarm.cli.submit.map_files import NamedFiles
 from swarm.cli.submit.map_items import CACHED_MAX, task_names
 from swarm.exec.placeholders.template import Item, Row, Template
 from swarm.trees.walk import is_in_any, listed
+from swarm.wire.levels import LEVEL_0_11
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -32,8 +33,8 @@ if TYPE_CHECKING:
     from swarm.workspace.project import Workspace
 
 BUNDLE_TASKS: Final = 500
-RECORDED_TASKS_MAX: Final = 20_000
-"""The leader keeps a few hundred bytes in memory for the whole record of each, which reuse needs."""
+REUSABLE_TASKS_MAX: Final = 20_000
+"""The leader keeps a few hundred bytes in memory for the dependencies of each, which reuse needs."""
 
 
 @final
@@ -143,11 +144,13 @@ class MapTasks:
     def _fill(self, job: ClientJob) -> Kept:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
+        from swarm.client.specs.options import at_level
 
         added = job.table.bare
+        with_level = functools.cache(lambda options: at_level(options, LEVEL_0_11))
         is_traced = bool(self._args.workspace or self._args.working_dir)
         # The runs of a quorum have to give equal outputs.
-        is_brief = len(self._rows) > RECORDED_TASKS_MAX or bool(self._args.quorum)
+        is_reusable = is_traced and len(self._rows) <= REUSABLE_TASKS_MAX and not self._args.quorum
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages
@@ -156,8 +159,10 @@ class MapTasks:
         with status(progress):
             for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
                 built = self._program(name, tuple(map(self._as_given, row)), number)
-                built.has_record = is_traced and not is_brief
-                built.has_brief_record = is_traced and is_brief
+                built.is_recorded = is_traced
+                built.is_reusable = is_reusable
+                if is_traced:  # older nodes leave no record by which edges are checked
+                    built.options = with_level(built.options)
                 job.table.leave_bare(job.builder.add_task(built))
                 if number % BUNDLE_TASKS == 0 or number == len(self._rows):
                     job.builder.bundle()

@@ -21,7 +21,7 @@ from swarm.core.errors import StorageError
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.reuse.graph_reuse import GraphReuse
-    from swarm.client.reuse.saved_changes import SavedChanges
+    from swarm.client.reuse.saved_changes import SavedWorkflow
 
 
 def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> Work:
@@ -51,7 +51,8 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
         nonlocal reuse
         job.builder.setup.use_environment(packed_environment(environment))
         if job.engine is not None and not job.builder.setup.is_named:
-            reuse = GraphReuse(job.mesh, job, "", args.reuse, list(args.rerun), args.dry_run, saved)
+            updated = saved.changes if saved else None
+            reuse = GraphReuse(job.mesh, job, "", args.reuse, list(args.rerun), args.dry_run, updated)
         steps = Steps(job, workspace, not args.unchecked, has_home=True)
         with reuse.pickling if reuse else contextlib.nullcontext():
             return add_graph(job, plan, (), options, steps)
@@ -72,14 +73,14 @@ def _has_working_dir(plan: GraphPlan) -> bool:
     return isinstance(environment, dict) and bool(environment.get("working_dir"))
 
 
-def _saved_changes(args: SubmitArguments) -> SavedChanges | None:
+def _saved_changes(args: SubmitArguments) -> SavedWorkflow | None:
     """Under `swarm retry --update`, prepare the folder that the earlier job has changed."""
     if not (update := running_update()):
         return None
-    from swarm.client.reuse.saved_changes import SavedChanges
+    from swarm.client.reuse.saved_changes import SavedWorkflow
 
     with connect(args.home, args.mesh, "swarm retry") as opened:
-        saved = SavedChanges(opened, update.job, args.save or Path())
+        saved = SavedWorkflow(opened, update.job, args.save or Path())
     click.get_current_context().call_on_close(saved.restore_appends)
     try:
         saved.remove_appends()

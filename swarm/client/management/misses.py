@@ -51,6 +51,7 @@ def misses_of(
     return misses
 
 
-def sought_names(opened: Session, results: Listing) -> set[str]:
+def sought_names(opened: Session, results: Listing) -> frozenset[str]:
     """Return the last part of the pattern of each miss, for `Present.missed`."""
-    return {miss.pattern.partition("\0")[0].rpartition("/")[2] for miss in misses_of(opened, results)}
+    patterns = [miss.pattern.partition("\0")[0] for miss in misses_of(opened, results)]
+    return frozenset([pattern.rpartition("/")[2] for pattern in patterns])

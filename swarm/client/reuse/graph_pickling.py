@@ -1,7 +1,7 @@
 """What the pickles of a graph need beyond its functions and arguments.
 
 A task may get at a module that its code does not name: it unpickles an instance, or a library finds a
-function by its name. So all modules' variables go along, and count for such tasks (`TaskRecord.loads_code`).
+function by its name. So all modules' variables go along, and count for such tasks (their `loads_code`).
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class GraphPickling:
     def digests(self) -> dict[str, str]:
         """By name, of the modules that its functions may import while they run.
 
-        One counts only for the tasks that do (`TaskRecord.imported`). `VARIABLES` has that of all variables.
+        One counts only for the tasks that do (their `imported`). `VARIABLES` has that of all variables.
         """
         return {VARIABLES: _digest_of_variables()}
 

@@ -13,8 +13,8 @@ after the client has seen results that were built on the old one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple, final
 
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
 from swarm.wire.facts import REUSED, Completion, Output, digest_of_inputs
@@ -24,12 +24,11 @@ from swarm.wire.messages import KIND_DATA, KIND_GROUP
 from swarm.wire.stacks import bulk_of, freed_size, is_freed
 from swarm.wire.step_outputs import has_step_outputs
 from swarm.workspace.folders.library_caches import is_disposable
-from swarm.workspace.steps.task_record import watched_by
 
 if TYPE_CHECKING:
     from swarm.client.reuse.earlier_runs import EarlierRuns, Run
-    from swarm.wire.layer_views import Entries
-    from swarm.workspace.steps.task_record import TaskRecord
+    from swarm.client.reuse.record_check import RecordCheck
+    from swarm.workspace.steps.dependencies import Dependencies
 
 OTHER_KEY: Final = "their code, arguments or edges have changed"
 
@@ -43,6 +42,7 @@ class Graph(NamedTuple):
         forced: those that run in any case, unless an earlier attempt of this script has run them.
         is_asked: False if only tasks with the option `reuse` may take the results of other submissions.
         difference: says how the task with a key differs from its namesake in a job.
+        outdated: why the earlier runs of some tasks do not count, if only the caller can tell.
     """
 
     specs: list[TaskSpec]
@@ -51,14 +51,7 @@ class Graph(NamedTuple):
     forced: Collection[int]
     is_asked: bool = True
     difference: Callable[[bytes, str], str] = lambda _key, _job: OTHER_KEY
-
-
-class Check(Protocol):
-    """Compares the records of runs with the present; see `RecordCheck`."""
-
-    def change_of(self, spec: TaskSpec, run: Run) -> str: ...
-
-    def views_of(self, record: TaskRecord, /) -> tuple[Entries, Entries]: ...
+    outdated: Mapping[int, str] = {}
 
 
 class _Offer(NamedTuple):
@@ -79,7 +72,7 @@ class Plan:
         open: the tasks that run, and those that depend on them.
     """
 
-    def __init__(self, graph: Graph, earlier: EarlierRuns, check: Check) -> None:
+    def __init__(self, graph: Graph, earlier: EarlierRuns, check: RecordCheck) -> None:
         self.reasons: Final[dict[int, str]] = {}
         self.open: Final = set[int]()
         self._graph = graph
@@ -131,9 +124,9 @@ class Plan:
                 return {index: self._offers[index].run.task.outputs for index in needed & self._offers.keys()}
 
     def reports(self) -> list[tuple[int, bytes]]:
-        """Return the offered tasks that have changed the script's state, each with `TaskRecord.report`."""
-        records = {index: offer.run.task.record for index, offer in self._offers.items()}
-        return [(index, record.report) for index, record in records.items() if record and record.report]
+        """Return the offered tasks that have changed the script's state, each with `Dependencies.report`."""
+        reports = {index: offer.run.task.dependencies.report for index, offer in self._offers.items()}
+        return [(index, report) for index, report in reports.items() if report]
 
     def offered(self, index: int) -> list[Output]:
         """Return the outputs that are offered for a task, if any."""
@@ -218,21 +211,20 @@ class Plan:
             return why
         if (inputs_digest := self._inputs_digest(spec, run)) is None:
             return "their inputs have changed"
-        if change := self._check.change_of(spec, run):
+        if change := self._check.change_of(spec, run) or self._graph.outdated.get(index):
             return change
-        record = run.task.record
-        assert record is not None, "a run without a record does not count"
-        if not (self._has_layers or record.versions or record.inherited or record.listed):
+        record = run.task.dependencies
+        if not (self._has_layers or record.files or record.inherited or record.listed):
             return _Offer(run, inputs_digest)  # it has used no file
         if (case := (id(record), self._layers[index])) not in self._views:  # many tasks share one record
             self._views[case] = self._compare_views(record, self._layers[index])
         change, condition = self._views[case]
         return change if change and index not in self.open else _Offer(run, inputs_digest + condition)
 
-    def _compare_views(self, record: TaskRecord, layers: int) -> tuple[str, bytes]:
+    def _compare_views(self, record: Dependencies, layers: int) -> tuple[str, bytes]:
         """Return how some layers differ from those that a run has seen, and the end of its condition."""
         start, wanted = self._check.views_of(record)
-        watched = watched_by(record)
+        watched = record.watched()
         if differences := self._index.view_of(watched, start, layers).items() ^ wanted.items():
             change = record.change_at(min(differences)[0].decode(errors="replace"))
             return change, condition_of(b"", watched, start, wanted)
@@ -290,9 +282,8 @@ class Plan:
                 self.open.add(index)
             elif not self.open.isdisjoint(producers):
                 self.open.add(index)
-                record = self._offers[index].run.task.record
                 # These were checked before the tasks that run now could change them.
-                used = record.outside_data() if record else set()
+                used = self._offers[index].run.task.dependencies.outside_data()
                 if outside := [name for name in used if not is_disposable(name.removeprefix("~/"))]:
                     self._withdraw(index, f"a task before them may change {min(outside)!r}")
 

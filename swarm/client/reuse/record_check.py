@@ -24,9 +24,9 @@ from swarm.packages.catalog import CATALOG_VARIABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
+from swarm.workspace.steps.dependencies import INHERITED, NETWORK, UNKNOWN, Dependencies
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import layer_untrusted
-from swarm.workspace.steps.task_record import INHERITED, NETWORK, TaskRecord, watched_by
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -35,41 +35,28 @@ if TYPE_CHECKING:
     from swarm.client.reuse.saved_changes import SavedChanges
     from swarm.wire.job_part import TaskSpec
 
+_OF_FOLDER: Final = (stat.S_IFDIR,)
 _which: Final = functools.lru_cache(256)(shutil.which)
 
 
 class Present(NamedTuple):
-    """What the tasks of the new job do not tell of this computer.
+    """What the tasks of a map do not tell of this computer.
 
     Attributes:
         has_other_packages, has_other_folders: since the earlier job; the folders are the added ones.
         missed: the last part of each pattern by which the earlier job has missed the user's data.
     """
 
-    has_other_packages: bool
-    has_other_folders: bool
-    missed: set[str]
-
-
-@final
-class SettingsCheck:
-    """Compares all but the workspace for some records; raises SwarmError if the mesh is out of reach."""
-
-    def __init__(self, mesh: WorkSession, records: Iterable[TaskRecord], environment: bytes) -> None:
-        used = {(record.node, file) for record in records for file in record.node_files}
-        self._changed = changed_files(mesh, used, environment)
-
-    def change_of(self, record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
-        """Return why a run in an `earlier` environment does not count in another, else ""."""
-        changed = (file.change() for file in record.node_files if (record.node, file) in self._changed)
-        return _change_of_settings(record, earlier, environment, present) or next(changed, "")
+    has_other_packages: bool = False
+    has_other_folders: bool = False
+    missed: frozenset[str] = frozenset()
 
 
 @final
 class RecordCheck:
     """Checks some runs for a job that has not been sent, given the file of the running script.
 
-    What the job that is `updated` has saved is no change.
+    What the job that is `updated` has saved is no change. A map's tasks have an `environment` of their own.
 
     Attributes:
         indexes: of the layers that have what the script has written.
@@ -85,19 +72,24 @@ class RecordCheck:
         job: ClientJob,
         script: Path,
         updated: SavedChanges | None = None,
+        environment: bytes = b"",
+        present: Present | None = None,
     ) -> None:
-        records = {id(run.task.record): run.task.record for run in runs if run.task.record}
-        environment = job.builder.setup.environment
+        records = {id(run.task.dependencies): run.task.dependencies for run in runs}
+        environment = environment or job.builder.setup.environment
         layers = job.builder.files.folder_layers(environment) if job.builder.files.folder_layers else []
         sources = [layer.data if layer.file is None else Path(layer.file.path) for layer in layers]
         self.indexes = [index_of(layer_untrusted(source)) for source in sources]
-        self._settings = SettingsCheck(mesh, records.values(), environment)
+        used = {(record.node, file) for record in records.values() for file in record.node_files}
+        self._changed_on_nodes = changed_files(mesh, used, environment)
+        self._present = present or Present()
         self._identity = workspace_in(environment)
         self._saved_by_update = updated.own if updated else set()
         self._workspace = functools.cache(
             lambda: WorkspaceVersion(environment, script, self._saved_by_update)
         )
         self._consumed = updated.consumed if updated else {}
+        self._appended = updated.appended if updated else set()
         self._modules = loaded_modules()
         self._digests: Any = job.meta.get(REUSE, {})
         self._results: dict[int, frozenset[bytes]] = {}
@@ -105,9 +97,9 @@ class RecordCheck:
 
     def change_of(self, spec: TaskSpec, run: Run) -> str:
         """Return why a run does not count for a task with its key, inputs and layers aside; else ""."""
-        record = run.task.record
-        if record is None:
-            return "they have no record of what they read"
+        record = run.task.dependencies
+        if record is UNKNOWN:
+            return record.obstacle
         written = run.task.written()
         if written is None:
             return "they write too many files"
@@ -131,19 +123,19 @@ class RecordCheck:
             self._results[id(run.graph)] = frozenset().union(*indexes)
         return self._results[id(run.graph)]
 
-    def views_of(self, record: TaskRecord) -> tuple[Entries, Entries]:
+    def views_of(self, record: Dependencies) -> tuple[Entries, Entries]:
         """Return the view that a function would have without its ancestors' layers, and the one that it had.
 
         What an earlier run has written may be in the workspace now, and counts the same there.
         """
-        now = {encoded(name): FOLDER for name in record.versions if self._workspace().is_folder(name)}
+        now = {encoded(name): FOLDER for name in record.files if self._workspace().is_folder(name)}
         for name, entry in record.inherited.items():
             if self._workspace().has_entry(name.decode(errors="surrogatepass"), entry, False):
                 now[name] = entry
-        before = {encoded(name): FOLDER for name, seen in record.versions.items() if seen == (stat.S_IFDIR,)}
-        return watched_by(record).view_of([now, *self.indexes]), before | record.inherited
+        before = {encoded(name): FOLDER for name, seen in record.files.items() if seen.version == _OF_FOLDER}
+        return record.watched().view_of([now, *self.indexes]), before | record.inherited
 
-    def _change_of_modules(self, record: TaskRecord, before: dict[str, str]) -> str:
+    def _change_of_modules(self, record: Dependencies, before: dict[str, str]) -> str:
         names = {
             module
             for module, file in record.sources.items()
@@ -158,14 +150,23 @@ class RecordCheck:
         what = f"the module {max(changed)!r}" if max(changed) else "a variable of a module"
         return f"{what} has changed, and they may load it"
 
+    def _change_around(
+        self, record: Dependencies, earlier: bytes, environment: bytes, has_other_packages: bool
+    ) -> str:
+        """Return what differs outside the workspace, else ""."""
+        present = self._present._replace(has_other_packages=True) if has_other_packages else self._present
+        changed = (
+            file.change() for file in record.node_files if (record.node, file) in self._changed_on_nodes
+        )
+        return _change_of_settings(record, earlier, environment, present) or next(changed, "")
+
     def _change_in(
-        self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes, unlisted: Unlisted
+        self, record: Dependencies, written: Entries, earlier: bytes, environment: bytes, unlisted: Unlisted
     ) -> str:
         if not self._identity or workspace_in(environment) != self._identity:
             return "they do not see the script's folder"
         packages, skeletons, statements = zip(_state_in(earlier), _state_in(environment), strict=True)
-        present = Present(packages[0] != packages[1], False, set())
-        if why := self._settings.change_of(record, earlier, environment, present):
+        if why := self._change_around(record, earlier, environment, packages[0] != packages[1]):
             return why
         covered = set[str]()  # by the task's key
         has_started_python = record.packages is None
@@ -178,17 +179,22 @@ class RecordCheck:
             }
 
         def is_skipped(name: str) -> bool:
-            if name in covered or name in self._consumed or record.versions[name] == (stat.S_IFDIR,):
+            seen = record.files[name]
+            if name in covered or name in self._consumed or seen.version == _OF_FOLDER:
                 return True
             # Layers are compared apart, but below one that only appends the folder's own file counts too.
             entry = record.inherited.get(encoded(name), b"")
-            if (entry or record.versions[name] == INHERITED) and entry[:1] != TAIL:
+            if (entry or seen.version == INHERITED) and entry[:1] != TAIL:
                 return True
             if name in record.asked and name not in self._saved_by_update:
                 return False
             # Its own result, once it is saved, is no change.
-            has_read = name in record.read and record.versions[name] != ()
-            return not has_read and self._workspace().has_entry(name, written.get(encoded(name), b""), True)
+            if seen.is_read and seen.version:
+                return False
+            own = written.get(encoded(name), b"")
+            return (own[:1] == TAIL and name in self._appended) or self._workspace().has_entry(
+                name, own, True
+            )
 
         for name in record.asked:
             # Also after an update, it may have to empty a folder.
@@ -211,7 +217,7 @@ def _state_in(environment: bytes) -> tuple[str, str, str]:
     return packages, skeletons, statements
 
 
-def _change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
+def _change_of_settings(record: Dependencies, earlier: bytes, environment: bytes, present: Present) -> str:
     before, now = _description(earlier), _description(environment)
     names = {name for name, _ in before.variables.items() ^ now.variables.items()}
     variables = sorted([name for name in names if not name.startswith("SWARM_")])
@@ -252,7 +258,7 @@ def _has_other_secrets(before: Submitter, now: Submitter) -> bool:
     return version_of(values) != before.secret_version or not {*now.secret_names} <= {*before.variable_names}
 
 
-def _imports_other_packages(record: TaskRecord) -> bool:
+def _imports_other_packages(record: Dependencies) -> bool:
     if record.packages is None:
         return True
     return any([package_version(name) != version for name, version in record.packages.items()])

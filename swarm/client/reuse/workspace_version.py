@@ -16,9 +16,9 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.runtime.reuse.script_environment import is_written_by_script
 from swarm.wire.layer_views import FILE, REMOVED, encoded
 from swarm.workspace.manifest import WITHHELD, Entry
-from swarm.workspace.observations import digest_at, version_at, version_of
+from swarm.workspace.observations import Seen, digest_at, seen_of, version_at, version_of
 from swarm.workspace.paths import is_withheld
-from swarm.workspace.steps.task_record import TaskRecord, behind_links, digest_of_names
+from swarm.workspace.steps.dependencies import Dependencies, digest_of_names
 
 
 class Unlisted(NamedTuple):
@@ -67,7 +67,7 @@ class WorkspaceVersion:
         return wanted == FILE or wanted[1 : 1 + DIGEST_SIZE] == digest
 
     def first_change(
-        self, record: TaskRecord, skipped: Callable[[str], bool], unlisted: Unlisted = _ALL_LISTED
+        self, record: Dependencies, skipped: Callable[[str], bool], unlisted: Unlisted = _ALL_LISTED
     ) -> str:
         """Return a name at which a function would observe something else, "" if there is none.
 
@@ -76,7 +76,9 @@ class WorkspaceVersion:
             skipped: returns whether a change at a name does not count.
             unlisted: what it has not seen in its listings.
         """
-        changed = [name for name in record.versions if not (self._is_as_seen(name, record) or skipped(name))]
+        changed = [
+            name for name, seen in record.files.items() if not (self._is_as_seen(name, seen) or skipped(name))
+        ]
         for ending, digests in (("", record.listed), (".py", record.modules)):
             for folder, digest in digests.items():
                 above = [
@@ -114,24 +116,21 @@ class WorkspaceVersion:
             for listing in listings
         }
 
-    def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
-        place, before = self._layout.tree_name(name), record.versions[name]
+    def _is_as_seen(self, name: str, seen: Seen) -> bool:
+        place, before = self._layout.tree_name(name), seen.version
         if name.rpartition("/")[2] == "..":  # resolving a path tests the folders above the project
             return True
         entry = Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)
-        if before and (entry is None or stat.S_ISLNK(entry.mode)):
-            (target,) = behind_links(self._root, [name])
-            return before == version_of(self._entries.get(self._layout.tree_name(target)))
+        if entry is not None and stat.S_ISLNK(entry.mode):
+            return before == seen_of(entry).version
         if entry is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
-            return all([parent.is_folder for parent in above])  # else a link may lead to it
+            return not before and all([parent.is_folder for parent in above])  # else a link may lead to it
         if not before and entry.is_folder and name in self._saved:
             return True
         path, version = self._root / name, version_of(entry)
-        if before == version or (before and path == self._script and name not in record.read):
+        if before == version or (before and path == self._script and not seen.is_read):
             return True  # a traceback tests the script, and so does `Path(__file__).resolve()`
-        if name in record.read and (entry.state in WITHHELD or version_at(path)[:3] != version[:3]):
+        if seen.is_read and (entry.state in WITHHELD or version_at(path)[:3] != version[:3]):
             return False  # the script has changed it, unlike what its tasks get
-        return record.seen_at(name).matches(
-            path, version, name in self._saved or is_written_by_script(entry.mtime_ns)
-        )
+        return seen.matches(path, version, name in self._saved or is_written_by_script(entry.mtime_ns))

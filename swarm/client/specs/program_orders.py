@@ -73,7 +73,7 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
             order["compared"] = True
     flags = {
         PAYLOAD_KEY: program.has_snapshots,
-        "brief_record": program.has_brief_record,
+        "uses": program.is_recorded,
         "lacks_stdin": program.lacks_stdin,
     }
     order.update({key: True for key, is_set in flags.items() if is_set})
@@ -96,7 +96,7 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
             }
             for variant in program.variants
         ]
-    last = {RECORD: True} if program.has_record else {}
+    last = {RECORD: True} if program.is_reusable else {}
     return KIND_PROGRAM, packed({**order, **last}, what), (*program.output_names(), *last)
 
 

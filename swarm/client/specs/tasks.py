@@ -124,8 +124,8 @@ class Program(_Work):
         chosen: its options as they were written.
         times: modification times of writable inputs by path, in nanoseconds since the epoch.
         has_snapshots: its files and standard output are one output, a snapshot; only `swarm submit` reads it.
-        has_record: a last output says what it has used; see `swarm.wire.job_part.RECORD`.
-        has_brief_record: instead, `Output.record` of the first says what it has used of its workspace.
+        is_recorded: it leaves a record of what it has used and changed (`swarm.workspace.steps.records`).
+        is_reusable: that has its dependencies too, and is a last output; see `swarm.wire.job_part.RECORD`.
         lacks_stdin: there is input that it does not get, so reading fails.
         has_size: it is streamed, and its result is the number of bytes that it has printed, in digits.
         future: of the submission, None before; it keeps the result wanted while the program is held.
@@ -146,8 +146,8 @@ class Program(_Work):
     chosen: Mapping[str, Any] = field(default_factory=dict)
     times: Mapping[str, int] = field(default_factory=dict)
     has_snapshots: bool = False
-    has_record: bool = False
-    has_brief_record: bool = False
+    is_recorded: bool = False
+    is_reusable: bool = False
     lacks_stdin: bool = False
     has_size: bool = False
     future: Future[Any] | None = field(default=None, init=False)

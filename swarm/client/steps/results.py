@@ -18,7 +18,7 @@ from swarm.wire.stacks import freed_size
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.ended_tasks import EndedTask, with_edges
 from swarm.workspace.steps.layers import FILE, LINK, REMOVED, Change
-from swarm.workspace.steps.records import StepRecord, from_behind_task_record, step_records_untrusted
+from swarm.workspace.steps.records import StepRecord, rows_behind, step_records_untrusted
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
@@ -127,7 +127,7 @@ class StepResults:
                     if own != of_success:
                         self._reused.add((job, task))
                     runs = self.records(steps[number]) if number in steps else []
-                    runs = runs or self._parse(of_failure or from_behind_task_record(own))
+                    runs = runs or self._parse(of_failure or rows_behind(own))
                     placed = tuple([_placed(run, number, name, False) for run in runs])
                     found[number] = EndedTask(tuple(map(order_of, producers)), placed)
         numbered = [run for ended in found.values() for run in ended.runs if not run.is_stacked]

@@ -141,7 +141,7 @@ class FileSaver:
         """Let the record of the running task include those of its graph."""
         tasks = finished_tasks(self._mesh, self._job, of_graph=True)
         records = {id(task.record): task.record for _, task in tasks}
-        found = [record for record in records.values() if record is not None]
+        found = [record.dependencies for record in records.values() if record is not None]
         if len(found) == len(records):
             current.own_work.ended.append(found)
 

@@ -6,11 +6,15 @@ import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, final
+from typing import TYPE_CHECKING, Any, final
 
 from swarm.exec.ipc.step_orders import StepOrder
 from swarm.wire.messages import KIND_PYTHON
 from swarm.workspace.tracing.trace import Trace
+
+if TYPE_CHECKING:
+    from swarm.workspace.observer import Begun
+    from swarm.workspace.steps.uses import Uses
 
 
 @final
@@ -51,6 +55,7 @@ class Attempt:
         staged: the paths that a call has returned as results.
         step: the order that its payload has ended with, if any.
         trace: of its call, or of the last program, script or step that it has tried to start.
+        uses: what the command of its step has found in the tree, and has created there.
         cpu_s, waited_s: how long its commands have computed, and how long they neither computed nor queued.
         lack: that of a `FileUnavailable` that has stopped it or one of its calls.
         has_evidence: whether the leader may let another run count.
@@ -64,6 +69,7 @@ class Attempt:
     staged: tuple[Path, ...] = ()
     step: StepOrder | None = None
     trace = Trace()
+    uses: tuple[Uses, Begun] | None = None
     cpu_s = 0.0
     waited_s = 0.0
     lack = ""

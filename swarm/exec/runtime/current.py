@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.attempt import Attempt
     from swarm.exec.runtime.packages.env_cache import MadeFolders
     from swarm.exec.runtime.teller import Teller
-    from swarm.workspace.steps.task_record import TaskRecord
+    from swarm.workspace.steps.dependencies import Dependencies
 
 OF_GRAPHS: Final = frozenset(
     ["again", "close", "fetched", "job", "jobs", "locate", "logs", "nodes", "offer", "outcomes", "results"]
@@ -37,14 +37,14 @@ class OwnWork:
         has_connected: whether it has opened a mesh.
         is_unrecorded: whether it has done anything else there.
         graph_count: how many graphs it has submitted.
-        ended: for each of those that is done, the different records of its tasks.
+        ended: for each of those that is done, the different dependencies of its tasks.
     """
 
     def __init__(self) -> None:
         self.has_connected = False
         self.is_unrecorded = False
         self.graph_count = 0
-        self.ended: list[list[TaskRecord]] = []
+        self.ended: list[list[Dependencies]] = []
 
     def lacks_records(self) -> bool:
         """Return whether it has done something through a mesh that `ended` does not show."""

@@ -28,7 +28,7 @@ _POOLS: Final = (
 )
 _COMMANDS: Final = (
     *(*_WORKSPACES, "swarm.exec.runtime.folders.scratch_tree", "tarfile"),
-    *("swarm.exec.runtime.evidence", "swarm.exec.runtime.reuse.recording"),
+    *("swarm.exec.runtime.evidence", "swarm.exec.runtime.reuse.command_records"),
 )
 _STEPS: Final = (
     *(*_COMMANDS, "swarm.exec.runtime.steps.command_steps"),

@@ -7,6 +7,7 @@ All items of a fan-out are one step, and are unordered.
 from __future__ import annotations
 
 import bisect
+import functools
 import posixpath
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -22,6 +23,8 @@ from swarm.workspace.steps.wildcards import matches
 
 EDGES_MAX: Final = 20
 _CACHES: Final = frozenset([".cache", ".mypy_cache", ".pytest_cache", ".ruff_cache"])
+
+_WHOLE: Final = (FILE, LINK, REMOVED)
 
 _Outcome: TypeAlias = tuple[int, bytes]
 """The kind and digest of what a run has left at a name."""
@@ -91,13 +94,13 @@ class _Writers:
         return None
 
 
-def missing_edges(records: Iterable[StepRecord], begun: Iterable[str] = ()) -> list[MissingEdge]:
+def missing_edges(records: Iterable[StepRecord]) -> list[MissingEdge]:
     """Return the first `EDGES_MAX`, one for each pair of steps. The records include their ancestors'.
 
-    Unordered runs may change the same file, unless a run reads what another has left there, or it is among
-    the new files that were `begun` by a run that would have added to one, as to a database.
+    Unordered runs may change the same file, unless a run reads what another has left there, or a run has
+    `begun` it that would have added to an existing one, as to a database.
     """
-    graph = _Graph(records, begun)
+    graph = _Graph(records)
     found: dict[frozenset[int], MissingEdge] = {}
     for edge in graph.conflicts():
         found.setdefault(frozenset([edge.user.order[0], edge.writer.order[0]]), edge)
@@ -146,7 +149,7 @@ def names_from_outside(runs: list[StepRecord]) -> set[str]:
 
 @final
 class _Graph:
-    def __init__(self, records: Iterable[StepRecord], begun: Iterable[str]) -> None:
+    def __init__(self, records: Iterable[StepRecord]) -> None:
         runs = self._runs = sorted(records, key=lambda run: run.order)
         self._changes = defaultdict[str, list[tuple[StepRecord, _Outcome]]](list)
         self._by_folder = defaultdict[str, dict[str, None]](dict)  # names that appear or disappear
@@ -156,7 +159,8 @@ class _Graph:
         self._left = defaultdict[str, dict[int, tuple[str, StepRecord]]](dict)  # by path and step
         self._passed_on = {
             name for run in runs for name, seen in run.seen.items() if seen.is_inherited and seen.is_read
-        }.union(begun)
+        }
+        self._passed_on.update([name for run in runs for name in run.begun])
         for run in runs:
             for path in run.left_outside:
                 for place in steps_to(path):
@@ -166,6 +170,15 @@ class _Graph:
                     self._changes[name].append((run, _outcome(kind, digest)))
                     if is_renamed:
                         self._by_folder[posixpath.dirname(name) or "."][name] = None
+
+    @functools.cached_property
+    def _replaced(self) -> list[str]:
+        """The names that were there before a run has changed them."""
+        return [
+            name
+            for name, changes in self._changes.items()
+            if any([kind == REMOVED or name not in run.made for run, (kind, _) in changes if kind in _WHOLE])
+        ]
 
     def conflicts(self) -> Iterator[MissingEdge]:
         """Yield all of them. Most uses have seen the only version of their name, and need no order."""
@@ -203,6 +216,8 @@ class _Graph:
                 yield _Use(run, "reads" if seen.version else "misses", name, _equal_to(seen))
         yield from [_Use(run, "creates", name, (REMOVED,)) for name in run.claimed]
         yield from [_change_of(run, name) for name in run.changes if name in self._passed_on]
+        if run.has_more_reads:
+            yield from [_Use(run, "may read", name) for name in self._replaced if name not in own]
         for folder, names in run.listed.items():
             for name in self._matching(folder, run.wildcards.get(folder, ("*",))):
                 if name not in own:

@@ -1,15 +1,14 @@
-"""Turns the ended tasks of a graph into the steps whose edges are checked."""
+"""Turns the ended tasks of a graph or map into the steps whose edges are checked."""
 
 from __future__ import annotations
 
-from collections import Counter
+import posixpath
+from collections import Counter, defaultdict
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from swarm.workspace.steps.records import StepRecord
-
-_JUNCTION: Final = StepRecord((0, 0), (), "", "", is_checked=False, is_stacked=True)
-"""Stands for a task that has used no file, but orders its descendants behind several steps."""
+from swarm.workspace.steps.layers import REMOVED
+from swarm.workspace.steps.records import BLANK, StepRecord
 
 
 class EndedTask(NamedTuple):
@@ -36,7 +35,7 @@ def with_edges(tasks: Mapping[int, EndedTask]) -> list[StepRecord]:
             if parents:
                 step_of[task] = parents[0]
             continue
-        runs = ended.runs or (_JUNCTION,)
+        runs = ended.runs or (BLANK,)  # it orders its descendants behind several steps
         is_item = runs[0].name != runs[0].step
         step = fan_outs.setdefault((runs[0].step, parents), task) if is_item else task
         step_of[task] = step
@@ -45,3 +44,23 @@ def with_edges(tasks: Mapping[int, EndedTask]) -> list[StepRecord]:
             records.append(run._replace(order=(step, counts[step]), parents=parents, for_files=patterns))
             counts[step] += 1
     return records
+
+
+def as_items(tasks: Mapping[int, tuple[str, StepRecord]]) -> list[StepRecord]:
+    """Return the records of a map's tasks as those of one fan-out, given each with its name by its number."""
+    # All have listed the same names, and only those that are removed have to be known.
+    removed = defaultdict[str, dict[str, bool]](dict)
+    for _, record in tasks.values():
+        for name, (kind, _, _) in record.changes.items():
+            if kind == REMOVED:
+                folder, last = posixpath.split(name)
+                removed[folder or "."][last] = False
+    return [
+        record._replace(
+            order=(0, number),
+            step="map",
+            name=name,
+            listed={folder: removed[folder] for folder in record.listed},
+        )
+        for number, (name, record) in tasks.items()
+    ]

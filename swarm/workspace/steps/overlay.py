@@ -8,19 +8,18 @@ import os
 import stat
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, cast, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.trees.layout import is_within, steps_to
 from swarm.wire.facts import digest_of
 from swarm.wire.layer_views import Entries, Watched
 from swarm.wire.messages import ENCODING_REMOTE_LAYER
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
-from swarm.workspace.observations import Observations, Seen, version_of
+from swarm.workspace.observations import Seen, seen_of, version_of
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.layers import (
     FILE,
@@ -35,7 +34,6 @@ from swarm.workspace.steps.layers import (
     is_recent,
 )
 from swarm.workspace.steps.listings import Listings
-from swarm.workspace.steps.records import StepRecord
 from swarm.workspace.steps.shown_layers import Given, NodeLayers, ShownLayers
 from swarm.workspace.steps.wildcards import matching
 
@@ -273,35 +271,24 @@ class Overlay:
             )
         return self._matches[key]
 
-    def with_uses(self, record: StepRecord, seen: Observations, private: list[str]) -> StepRecord:
-        """Return a record with what a run has observed, before its files are gathered.
+    def is_inherited(self, name: str) -> bool:
+        """Return whether an earlier step has changed a name."""
+        return name in self._inherited
 
-        Args:
-            record, seen: of the run.
-            private: its declared inputs, which are no files of the workspace.
-        """
-        own, (read, missed) = self._layout.own_name, map(self._behind_links, (seen.read, seen.missed))
-        twins = self._twins_of(self._behind_links(seen.written))
-        uses = {
-            own(name): self._seen_at(name)._replace(is_read=name in read, is_missed=name in missed)
-            for name in sorted(self._behind_links(frozenset(seen.versions)) - {"."} | twins)
-            if not any([is_within(own(name), one) for one in private])
-        }
-        moved = [name for name in read & seen.written if self._tree.entries.get(name, Entry(0)).is_folder]
-        inside = (
-            [name for name in self._tree.entries if any([is_within(name, one) for one in moved])]
-            if moved
-            else []
-        )
-        uses.update({own(name): self._seen_at(name)._replace(is_read=True) for name in inside})
-        folders = [name for name in inside if self._tree.entries[name].is_folder]
-        has_links = any([stat.S_ISLNK(one.version[0]) for one in uses.values() if one.version])
-        patterns = self.listings.patterns(has_links) | dict.fromkeys(folders, ("*",))
-        listed = self._listings(patterns.keys() & {*seen.listed, *folders})
-        wildcards = {own(name): one for name, one in patterns.items() if own(name) in listed}
-        self.listings = Listings(self._tree.root)
-        made = sorted(map(own, self._behind_links(seen.created)))
-        return record._replace(seen=uses, listed=listed, wildcards=wildcards, made=tuple(made))
+    def inherited_at(self, name: str) -> Seen | None:
+        """Return what a run finds at a name that earlier steps have changed or dated, else None."""
+        entry = self._tree.entries.get(name)
+        if entry and entry.is_folder and name in self._notes and (time_ns := self._notes[name].mtime_ns):
+            return Seen(version_of(entry), b"%d" % time_ns, is_inherited=True)
+        if name not in self._inherited:
+            return None
+        if entry is None:
+            return Seen((), b"", is_inherited=True)
+        if not entry.is_file:
+            return seen_of(entry)._replace(is_inherited=True)
+        time_ns = self._inherited[name][-1].mtime_ns
+        link_count = len(self._tree.twins.get(name, ()))
+        return Seen((entry.mode, entry.size, time_ns, link_count), entry.data, is_inherited=True)
 
     def time_offsets(self, step: int, times: dict[str, int], began: float) -> dict[str, int]:
         """Return when a run has written its files, in nanoseconds from the start of its step.
@@ -348,38 +335,3 @@ class Overlay:
                 original = (base.data[:DIGEST_SIZE], base.size, base.mtime_ns)
             found.append((one._replace(original=original), (given is None) != (one.kind == REMOVED)))
         return found
-
-    def _twins_of(self, names: Iterable[str]) -> set[str]:
-        """Return the hard links that a write at some names may change."""
-        return {one for name in names for one in self._tree.twins.get(name, ())}
-
-    def _seen_at(self, name: str) -> Seen:
-        entry, is_inherited = self._tree.entries.get(name), name in self._inherited
-        if entry is None or entry.is_folder:
-            time_ns = self._notes[name].mtime_ns if entry and name in self._notes else 0
-            return Seen(version_of(entry), b"%d" % time_ns if time_ns else b"", is_inherited or bool(time_ns))
-        if not entry.is_file:
-            return Seen((entry.mode, *entry.data), digest_of(entry.data), is_inherited)
-        if is_inherited:
-            time_ns, twins = self._inherited[name][-1].mtime_ns, self._tree.twins.get(name, ())
-            return Seen((entry.mode, entry.size, time_ns, len(twins)), entry.data, True)
-        original = self._tree.original(name)
-        return Seen(version_of(entry), original.digest if original and entry.size else digest_of(b""), False)
-
-    def _behind_links(self, names: frozenset[str]) -> set[str]:
-        """Return the names in the tree to which some paths lead, and the links on their way."""
-        found, root = set[str](), self._tree.root
-        for name in [one for one in names if one[0] != "/"]:
-            links = [one for one in steps_to(name) if os.path.islink(f"{root}/{one}")]
-            found.update(
-                links, [os.path.relpath(os.path.realpath(f"{root}/{name}"), root) if links else name]
-            )
-        return {name for name in found if not is_within(name, "..")}
-
-    def _listings(self, folders: set[str]) -> dict[str, dict[str, bool]]:
-        found: dict[str, dict[str, bool]] = {one: {} for one in sorted(folders)}
-        for name in self._tree.entries if found else ():
-            folder, _, last = name.rpartition("/")
-            if (folder or ".") in found:
-                found[folder or "."][last] = name in self._inherited
-        return {self._layout.own_name(folder): names for folder, names in found.items()}

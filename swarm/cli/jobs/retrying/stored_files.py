@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
-from swarm.client.reuse.map_reuse import content_of
+from swarm.cli.jobs.retrying.finished_commands import content_of
 from swarm.client.specs.options import changed
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE
@@ -23,7 +23,7 @@ from swarm.workspace.manifest import Manifest, manifest_untrusted
 from swarm.workspace.observations import digest_at, version_at
 from swarm.workspace.packs import MAGIC, manifest_in
 from swarm.workspace.project import Workspace
-from swarm.workspace.steps.task_record import is_results_folder
+from swarm.workspace.steps.dependencies import is_results_folder
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.retrying.submissions import Submission

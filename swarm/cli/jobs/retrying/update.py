@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import stat
 import tempfile
-from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
@@ -14,9 +13,6 @@ import click
 from swarm.cli.jobs.retrying.submissions import UPDATE, Submission, submission_of
 from swarm.cli.shared import complain
 from swarm.client.management.control import resuming
-from swarm.client.management.misses import sought_names
-from swarm.client.management.queries import ENDED
-from swarm.client.management.results import Listing, list_results
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
 from swarm.trees.changes import has_changed_since
@@ -92,7 +88,9 @@ class Update:
                     start = ", from its last checkpoint"
             complain(f"job {short(job.job)} runs the script as it is now{start}")
             return
-        reuse_commands(opened, job, now, args, environment, self)
+        from swarm.cli.jobs.retrying.finished_commands import leave_out_finished  # scripts need none of it
+
+        leave_out_finished(opened, job, now, args, environment, self.job)
 
     def _edited_since(self, opened: Mesh, root: Path) -> list[str]:
         """Return the files of the script's checkpoint that have also changed here."""
@@ -102,62 +100,6 @@ class Update:
             for one in names
             if (root / one).exists() and has_changed_since(root / one, self.earlier.began_at)
         ]
-
-
-def reuse_commands(
-    opened: Mesh,
-    job: ClientJob,
-    now: Submission,
-    args: JobArguments,
-    environment: bytes,
-    update: Update | None = None,
-) -> None:
-    """Leave out the commands of a job that an earlier one has done: the updated one, or the last such map.
-
-    Raises:
-        SwarmError: ``--rerun`` names no task, a file would be changed twice, or the mesh is out of reach.
-    """
-    from swarm.client.reuse.forcing import forced_nodes
-    from swarm.client.reuse.map_reuse import MapReuse
-    from swarm.client.reuse.record_check import Present
-    from swarm.client.reuse.reports import print_plan, reuse_line
-
-    specs, total = job.builder.pending_specs(), job.builder.run_count
-    earlier, before = (update.job, update.earlier) if update else _last_map(opened, now)
-    results = list_results(opened, earlier, say=complain)[1] if earlier else Listing([], None)
-    present = Present(
-        now.packages != before.packages, now.included != before.included, sought_names(opened, results)
-    )
-    root = Path(args.working_dir or "").resolve()
-    destinations = [folder.resolve() for folder in (args.save, args.output) if folder]
-    reuse = MapReuse(opened, results, specs, environment, present, root, destinations, update is not None)
-    forced = set(forced_nodes(args.rerun, {specs[task].name: specs[task].name for task in job.table.bare}))
-    plan = reuse.plan([task for task in job.table.bare if specs[task].name in forced])
-    reused = reuse.reused(plan)
-    line = reuse_line(len(reused), total, list(filter(None, plan.reasons.values())))
-    if args.dry_run:
-        print_plan(plan, specs)
-        complain(f"would have {line}")
-        return
-    if reused:
-        job.builder.replace_pending(reuse.replacements(reused))
-        pairs = [number for pair in reused.items() for number in pair]
-        job.meta.update(retry_of=parse_short(earlier, JOB_ID_SIZE), shift=0, reused=pairs)
-    complain(f"job {short(job.job)} {line}")
-
-
-def _last_map(opened: Mesh, now: Submission) -> tuple[str, Submission]:
-    """Return the latest ended map with the command and folder of a submission; "" and that if none has."""
-
-    def command_of(submission: Submission) -> tuple[str, list[str]]:
-        words = dropwhile(lambda word: word != "--", submission.words)
-        return submission.folder, list(takewhile(lambda word: word != ":::", words))
-
-    for row in reversed(opened.jobs()):
-        earlier = submission_of(row["job"]) if row["state"] in ENDED else None
-        if earlier is not None and earlier.command == "map" and command_of(earlier) == command_of(now):
-            return row["job"], earlier
-    return "", now
 
 
 def _restore_input(submission: Submission) -> None:

@@ -33,14 +33,13 @@ from swarm.exec.runtime.programs.process import (
 from swarm.exec.runtime.programs.undeclared_files import undeclared_files
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.remaining_doubts import with_unstarted
-from swarm.wire.facts import RECORD_BYTES_MAX, Output
+from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
-    from swarm.workspace.steps.task_record import TaskRecord
 
 _SMALL_BYTES_MAX: Final = 16 * 1024
 """Of an input that stays in the tree after its task."""
@@ -112,17 +111,17 @@ def run_program(
         outputs = folder.traced(collect) if order.outputs else collect()
         if order.has_size:
             outputs[0] = context.writer.keep(0, ENCODING_RAW, str(process.streamed_bytes).encode())
-        if order.has_record:
-            record = _record(context, command, process).packed()
-            outputs.append(context.writer.keep(len(outputs), ENCODING_RAW, record))
-        brief = _brief(_record(context, command, process)) if order.has_brief_record else b""
+        # The changed files are gone once they are kept.
+        record = _record(context, order, command, process, task_files, stream) if order.is_recorded else b""
         if task_files is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = task_files.keep(order.created, command.label, context.writer, stream)
         if step and task_files:
             step.originals = task_files.created.gather(stream)
-        if brief:
+        if order.has_record_output:
+            outputs.append(context.writer.keep(len(outputs), ENCODING_RAW, record))
+        elif record:
             first = outputs[0]
-            outputs[0] = Output(first.digest, first.size, first.encoding, first.data, first.unstarted, brief)
+            outputs[0] = Output(first.digest, first.size, first.encoding, first.data, first.unstarted, record)
         return with_unstarted(outputs, process.trace)
 
 
@@ -212,8 +211,10 @@ def _run(
             process.finish(PIECE_SIZE if task_files is None else FAILED_STDOUT_SIZE_MAX)
         except AttemptFailed as error:
             # It may have missed another task's file.
-            if (order.has_record or order.has_brief_record) and process.seen is not None:
-                error.records = _record(context, command, process).packed()
+            if order.is_recorded and process.seen is not None and not order.has_snapshots:
+                from swarm.exec.runtime.reuse.command_records import row_of_failure  # only maps need it
+
+                error.records = row_of_failure(context, process)
             raise
     return process
 
@@ -272,7 +273,7 @@ def _collect(
     writer.expect([command.folder / path for path in order.outputs], all_stay)
     paths = {index: path for path, index in order.outputs.items()}
     outputs: list[Output] = []
-    for index in range(output_count - order.has_record):
+    for index in range(output_count - order.has_record_output):
         if index == order.stdout and command.stdout is not None:
             outputs.append(keep_place(command.stdout, index, command.label, "stdout", writer))
         elif index not in paths:
@@ -283,34 +284,17 @@ def _collect(
     return outputs
 
 
-def _record(context: TaskContext, command: Command, process: ProgramProcess) -> TaskRecord:
-    from swarm.exec.runtime.reuse.recording import record_of  # only maps need it
+def _record(
+    context: TaskContext,
+    order: ProgramOrder,
+    command: Command,
+    process: ProgramProcess,
+    files: TaskFiles | None,
+    stream: Stream,
+) -> bytes:
+    from swarm.exec.runtime.reuse.command_records import CommandRecord  # steps make their own
 
-    layout = context.folder.layout()
-    node_home = context.writer.store.parent
-    search_path = os.get_exec_path(command.variables)
-    make = partial(record_of, process.trace, process.seen, command.folder, layout, node_home, search_path)
-    # With added folders, only the tracer knows where the run's paths have led.
-    record = context.folder.traced(make) if layout and layout.top else make()
-    is_needed = record.listed or record.created
-    if is_needed and (tracer := context.folder.tracer()):
-        record = record._replace(**tracer.explanations())
-    return record
-
-
-def _brief(record: TaskRecord) -> bytes:
-    """Return the part of a record by which conflicts are found; b"" if no file of the workspace is in it."""
-    if not (record.written or record.listed or record.versions.keys() - {"."}):
-        return b""
-    inside = {os.path.basename(name) for name in record.versions}  # noqa: PTH119 - a Path costs more
-    sought = tuple(inside.intersection(record.sought))
-    brief = record._replace(obstacle="they have no record of what they read", sought=sought)
-    brief = brief._replace(digests={}, node_files=(), modules={})
-    if len(packed := brief.packed()) > RECORD_BYTES_MAX:  # its writes may still matter to other tasks
-        from swarm.workspace.steps.task_record import ANY_FILE
-
-        missed = {name: version for name, version in brief.versions.items() if not version}
-        brief = brief._replace(read=ANY_FILE, versions=missed, asked=())
-        if len(packed := brief.packed()) > RECORD_BYTES_MAX:
-            packed = brief._replace(versions={}, sought=()).packed()
-    return packed if len(packed) <= RECORD_BYTES_MAX else b""
+    record = CommandRecord(context, order, command, process)
+    if files is not None:
+        record.add_changes(files.created.gather(stream))
+    return record.packed()

@@ -11,12 +11,12 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
 * ``snapshot``: that output is a snapshot (`swarm.wire.snapshots`), which also has its standard output;
-* ``record``: its last output says what it has used (`swarm.workspace.steps.task_record`);
+* ``uses``: it leaves a record (`swarm.workspace.steps.records`), by default in `Output.record` of output 0;
+* ``record``: its last output has that, with its dependencies; it is empty without ``uses``;
 * ``size``: 0 if output 0 is the number of bytes that it has streamed, in digits;
 * ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node;
-* ``brief_record``: `Output.record` of the first output says what it has used of its workspace;
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
 A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes),
@@ -64,8 +64,8 @@ class ProgramOrder:
         self.has_snapshots = PAYLOAD_KEY in order
         if self.created is not None and self.environment.get(CHECKPOINT_VARIABLE):
             self.environment["PYTHONUNBUFFERED"] = "1"  # as for scripts: a checkpoint has no buffers
-        self.has_record = output_count > 1 and order.get("record") is True
-        self.has_brief_record = bool(order.get("brief_record"))
+        self.has_record_output = output_count > 1 and order.get("record") is True
+        self.is_recorded = bool(order.get("uses"))
         self.lacks_stdin = bool(order.get("lacks_stdin"))
         self.has_size = order.get("size") == 0
         self.is_shell = bool(order.get("shell"))
@@ -75,7 +75,7 @@ class ProgramOrder:
         taken = [index for index in (*self.outputs.values(), self.stdout, self.created) if index is not None]
         if len(set(taken)) != len(taken):
             raise wrong(f"program {self.label!r} names an output twice")
-        for index in range(output_count - self.has_record):
+        for index in range(output_count - self.has_record_output):
             if index not in taken and (index > 0 or taken):
                 raise wrong(f"output {index} of program {self.label!r} is neither a file nor its stdout")
 

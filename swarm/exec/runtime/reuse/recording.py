@@ -1,12 +1,11 @@
-"""Makes the `TaskRecord` of some work from its trace."""
+"""Makes the `Dependencies` of some work from its trace."""
 
 from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Iterable
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.reuse.node_files import (
@@ -16,45 +15,66 @@ from swarm.exec.runtime.reuse.node_files import (
 )
 from swarm.trees.layout import Layout, is_within
 from swarm.workspace.folders.library_caches import FOLLOWED
-from swarm.workspace.observations import (
-    UNREADABLE,
-    Observations,
-    digest_of_version,
-    unobserved,
-)
-from swarm.workspace.steps.task_record import NodeFile, TaskRecord, digest_of_modules, digest_of_names
+from swarm.workspace.observations import Observations, Seen
+from swarm.workspace.observer import Begun
+from swarm.workspace.steps.dependencies import Dependencies, digest_of_modules, digest_of_names
+from swarm.workspace.steps.task_record import NodeFile
 from swarm.workspace.tracing.trace import Trace
 
-_HASHED_BYTES_MAX: Final = 256 * 1024
-"""Such a file may be restored with its content and time. For a larger one, the ctime counts too."""
+HAS_EFFECT: Final = "they write files, or have another effect"
+"""An obstacle."""
 
 
-def record_of(
-    trace: Trace,
-    observed: Observations | None,
-    folder: Path,
-    given: Layout | None,
-    node_home: Path,
-    search: list[str],
-) -> TaskRecord:
-    """Return that of a command that has just ended in a folder, given its workspace's layout and its PATH."""
-    seen, layout = observed or unobserved(), given or Layout()
+class Places(NamedTuple):
+    """Where some work has run: its folder, its workspace's layout, its node's folder, and its PATH."""
 
-    def inside(names: Iterable[str]) -> tuple[str, ...]:
-        return tuple(sorted([layout.own_name(name) for name in names if name[0] != "/"]))
+    folder: Path
+    layout: Layout
+    node_home: Path
+    search: list[str]
 
+
+def dependencies_of(
+    trace: Trace, observed: Observations, seen: dict[str, Seen], begun: Begun, places: Places
+) -> Dependencies:
+    """Return those of some work that has just ended, given its `StepRecord.seen`."""
+    own_name = places.layout.own_name
     obstacle = ""
-    if not (trace.is_complete and seen.is_complete) or trace.unknown_calls:
+    if not (trace.is_complete and observed.is_complete) or trace.unknown_calls:
         obstacle = "their node could not observe all that they did"
-    versions = {layout.own_name(name): one for name, one in seen.versions.items()}
-    small = [
-        one
-        for one in inside(seen.read - seen.written)
-        if 0 < sum(versions.get(one, ())[1:2]) <= _HASHED_BYTES_MAX
-    ]
-    digests = {name: digest_of_version(folder / name, versions[name]) for name in small}
+    # What a task appends to depends on whether the file was there. Its own folders do not count.
+    files = dict.fromkeys(map(own_name, begun.files), Seen((), b"")) | seen
+    for name in map(own_name, begun.folders):
+        if name in files and not files[name].version:
+            del files[name]
     # Programs count by their builds, and not by each place in which they were looked for.
-    missed = [one for one in seen.missed if one.rpartition("/")[0] not in search]
+    missed = [path for path in observed.missed if path.rpartition("/")[0] not in places.search]
+    sought = {path.rpartition("/")[2] for path in missed}
+    if observed.listed:
+        sought.add("*")
+    has_python = uses_packages(trace)
+    sources = {own_name(name).rpartition("/")[0] or "." for name in observed.versions if name.endswith(".py")}
+    return Dependencies(
+        node=os.environ.get(NODE_VARIABLE, ""),
+        obstacle=obstacle,
+        uses_network=observed.uses_network,
+        files=files,
+        asked=tuple(map(own_name, begun.asked)),
+        listed={
+            own_name(name): digest_of_names(names)
+            for name, names in observed.listed.items()
+            if name[0] != "/"
+        },
+        sought=tuple(sorted(sought)),
+        node_files=tuple(sorted(_node_files(trace, observed, missed, places))),
+        uses_packages=has_python,
+        modules={
+            name: digest_of_modules(places.folder / name) for name in sorted({".", *sources}) if has_python
+        },
+    )
+
+
+def _node_files(trace: Trace, seen: Observations, missed: list[str], places: Places) -> list[NodeFile]:
     tested = [one for one in seen.tested if one[0] == "/" and not os.path.isdir(one)]  # noqa: PTH112 - never raises
     # Work that has missed a folder and written into it would have made it, had no other process been first.
     made = {str(above) for one in seen.written if one[0] == "/" for above in Path(one).parents} & seen.missed
@@ -64,28 +84,13 @@ def record_of(
         *[one.path for one in trace.programs],
     }
     outside = {*seen.read, *seen.listed, *tested, *missed} - own
+    own_folders = _own_folders(places.node_home)
     files = [
         NodeFile(_in_home(path), "", "" if path in seen.missed else version_at(path))
         for path in outside
-        if path[0] == "/" and not any([is_within(_in_home(path), one) for one in _own_folders(node_home)])
+        if path[0] == "/" and not any([is_within(_in_home(path), folder) for folder in own_folders])
     ]
-    sources = {".", *[name.rpartition("/")[0] or "." for name in versions if name.endswith(".py")]}
-    return TaskRecord(
-        os.environ.get(NODE_VARIABLE, ""),
-        obstacle,
-        inside(trace.read),
-        inside(trace.written),
-        inside(trace.replaced),
-        inside(seen.created),
-        dict(sorted(versions.items())),
-        {name: digest for name, digest in digests.items() if digest != UNREADABLE},
-        {layout.own_name(name): digest_of_names(one) for name, one in seen.listed.items() if name[0] != "/"},
-        tuple(sorted({*[one.rpartition("/")[2] for one in missed], *["*"] * bool(seen.listed)})),
-        tuple(sorted([*programs_of(trace, search), *files])),
-        uses_packages(trace),
-        {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
-        uses_network=seen.uses_network,
-    )
+    return [*programs_of(trace, places.search), *files]
 
 
 def _in_home(path: str) -> str:

@@ -17,6 +17,7 @@ from swarm.exec.ipc.submitter import is_home, submitter
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.data.gathered_changes import changes_in, claimed_in
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
 from swarm.exec.runtime.folders.files_beside import written_outside
@@ -25,8 +26,6 @@ from swarm.exec.runtime.programs.commands import run_program
 from swarm.exec.runtime.programs.context import Stream, TaskContext
 from swarm.exec.runtime.programs.orders import map_of
 from swarm.exec.runtime.steps.gathered import (
-    changes_in,
-    claimed_in,
     first_record,
     placed_changes,
     stored_outputs,
@@ -206,7 +205,7 @@ class CommandStep:
             sought = unobserved()._replace(
                 versions={self._tree.header.layout.tree_name(posixpath.normpath(first)): ()}
             )
-            self._record = self._tree.watcher.files.overlay.with_uses(self._record, sought, [])
+            self._record = self._tree.watcher.uses_of(sought).added_to(self._record)
         context = self._context._replace(writer=writer)
         return run_program(context, payload, self._inputs, self._attempt.output_count, stream, self)
 
@@ -222,7 +221,9 @@ class CommandStep:
 
     def _note_uses(self, trace: Trace, seen: Observations) -> None:
         private = list(map(posixpath.normpath, self._described.get("inputs", ())))
-        record = self._tree.watcher.files.overlay.with_uses(self._record, seen, private)
+        uses, begun, _ = self._tree.watcher.uses_of_command(seen)
+        record = uses.added_to(self._record, private)
+        self._attempt.uses = (uses._replace(seen=record.seen), begun)
         if record.is_checked:
             left = [path for path in seen.written if path[0] == "/" and os.path.isfile(path)]  # noqa: PTH113 - never raises
             # What a step finds may be of an earlier job.

@@ -21,26 +21,25 @@ from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.data.gathered_changes import changes_in, claimed_in
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.call_records import CallRecords
 from swarm.exec.runtime.steps.gathered import (
-    changes_in,
-    claimed_in,
     first_record,
     placed_changes,
     stored_outputs,
 )
 from swarm.exec.runtime.steps.numbered_steps import take_layers
-from swarm.wire.facts import Output, outputs_untrusted
+from swarm.wire.facts import outputs_untrusted
 from swarm.wire.messages import KIND_PROGRAM
+from swarm.workspace.observations import Seen
 from swarm.workspace.steps.layers import NOTE, Change
-from swarm.workspace.steps.records import StepRecord, behind_task_record, packed_records
+from swarm.workspace.steps.records import BLANK, StepRecord, packed_records
 
 _NO_ORDER: Final = StepOrder(is_stacked=True)
-_BLANK: Final = first_record(_NO_ORDER, 0, "")
 _BESIDE_BYTES_MAX: Final = 8 * 1024
 """Of a record that rides in `Output.record`, which the leader keeps in memory."""
 
@@ -86,14 +85,16 @@ class StackedSteps:
         held = tree.held
         try:
             if order is None:
-                outputs = self._records.run(attempt, work)
-                if tree.left is None and self._records.seen is None:
-                    return outputs
-                record = self._record_of_uses(_BLANK)
+                outputs = self._records.observe(attempt, work)
+                if tree.left is None and not self._records.has_uses():
+                    return self._records.with_record(attempt, outputs, {})
+                record = self._record_of_uses(BLANK)
             elif attempt.kind == KIND_PROGRAM:  # a `CommandStep` makes its own layer and records
-                outputs = work() if order.is_compared else self._records.run(attempt, work)
-                self._records.take_seen()
-                return outputs
+                outputs = work() if order.is_compared else self._records.observe(attempt, work)
+                own = self._records.take_uses()
+                return self._with_dependencies(
+                    attempt, outputs, own.uses.seen if own and attempt.uses else {}
+                )
             else:
                 outputs, record = self._call_in_workflow(attempt, order, work)
             for name in [name for name in held if name in record.seen and record.seen[name].is_read]:
@@ -120,7 +121,7 @@ class StackedSteps:
         printed = bytearray()
         try:
             with contextlib.nullcontext() if tree.file_return.has_program else _capturing(tree, printed):
-                outputs = work() if order.is_compared else self._records.run(attempt, work)
+                outputs = work() if order.is_compared else self._records.observe(attempt, work)
         finally:
             if submitter().is_reviewed and (attempt.trace.programs or attempt.trace.missing):
                 self._tell(evidence_of(attempt, True, lambda: {"": excerpt(io.BytesIO(printed))}))
@@ -129,21 +130,19 @@ class StackedSteps:
         return [first.to_wire(), *outputs[1:]], self._record_of_uses(record)
 
     def _record_of_uses(self, record: StepRecord) -> StepRecord:
-        seen = self._records.take_seen()
-        if seen is None:
+        own = self._records.take_uses()
+        if own is None:
             return record
-        if not (seen.is_complete or self._tree.is_tracing()):
+        if not (own.is_complete or self._tree.is_tracing()):
             record = record._replace(is_checked=True)
-        if not (seen.versions or seen.created):
-            return record
         left = self._tree.left
-        return self._tree.watcher.files.overlay.with_uses(record, seen, left.declared if left else [])
+        return own.uses.added_to(record, left.declared if left else [])
 
     def _records_of_failure(self, error: AttemptFailed) -> bytes:
         """Return what may show a missing edge. For a missing file, the leader then lets the job go on."""
-        record = self._record_of_uses(_BLANK)
+        record = self._record_of_uses(BLANK)
         missed = [name for name, seen in record.seen.items() if seen.is_missed and not name.endswith(".py")]
-        if record == _BLANK or (error.failure.type_name == "FileNotFoundError" and not missed):
+        if record == BLANK or (error.failure.type_name == "FileNotFoundError" and not missed):
             return b""
         return packed_records([record])
 
@@ -164,18 +163,24 @@ class StackedSteps:
             for change, is_renamed in placed
             if change.kind != NOTE
         }
-        if record == _BLANK and not changes:
-            return outputs
+        if record == BLANK and not changes:
+            return self._records.with_record(attempt, outputs, {})
         record = record._replace(changes=changes)
         packed = packed_records([record])
         if attempt.step is None and not changes and len(packed) <= _BESIDE_BYTES_MAX:
-            (first,) = outputs_untrusted(outputs[:1])
-            both = behind_task_record(first.record, packed)
-            first = Output(first.digest, first.size, first.encoding, first.data, first.unstarted, both)
-            return [first.to_wire(), *outputs[1:]]
+            return self._records.with_record(attempt, outputs, record.seen, packed)
         layer = [change for change, _ in placed] if changes else []
         further = tree.untraced(stored_outputs, attempt, self._store, layer, [record])
-        return [*outputs, *[output.to_wire() for output in further]]
+        outputs = [*outputs, *[output.to_wire() for output in further]]
+        return self._with_dependencies(attempt, outputs, record.seen)
+
+    def _with_dependencies(self, attempt: Attempt, outputs: list[Any], seen: dict[str, Seen]) -> list[Any]:
+        """Complete the outputs of a task whose last one has the row of its record."""
+        if attempt.step is not None and attempt.step.is_compared:
+            return outputs
+        (last,) = outputs_untrusted(outputs[-1:])
+        # A planner gets only inline outputs.
+        return self._records.with_record(attempt, outputs, {} if last.data is None else seen)
 
 
 @contextlib.contextmanager

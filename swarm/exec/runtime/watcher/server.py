@@ -11,7 +11,7 @@ import stat
 from collections import ChainMap
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import Any, Final, final
+from typing import Final, final
 
 from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes, missed_note
 from swarm.exec.ipc.node_requests import is_stop_announced
@@ -43,6 +43,7 @@ from swarm.workspace.opens import LIST, LOOK, OPEN, RUN, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.source import MISSED
 from swarm.workspace.steps.listings import Listings
+from swarm.workspace.steps.uses import TreeUses, Uses
 from swarm.workspace.tracing.trace import Trace
 
 
@@ -156,16 +157,19 @@ class Watcher(TraceServer):
         if self._outside is not None:
             self._outside.around.note_moved(self.changes.moved.take_moved())
 
-    def explanations(self) -> dict[str, Any]:
-        """Return `read_back`, `wildcards` and `asked` for the `TaskRecord` of the command that has ended."""
-        assert self._listings is not None, "`adopt` comes first"
+    def uses_of(self, observed: Observations) -> Uses:
+        """Return what the run that has ended has found in the tree."""
+        steps = self.files.steps
+        listings = self._listings
+        if steps is not None:
+            listings = steps.listings
+            steps.listings = Listings(self._tree.root)
+        return TreeUses(self._tree, self.files.header.layout, steps).of_run(observed, listings)
+
+    def uses_of_command(self, observed: Observations) -> tuple[Uses, Begun, list[str]]:
+        """Do :meth:`uses_of` for a command; also return what it has created, and has read again."""
         assert self._of_command is not None, "a command has ended"
-        own_name = self.files.header.layout.own_name
-        patterns = self._listings.patterns(has_links=False)
-        wildcards = {own_name(folder): some for folder, some in patterns.items()}
-        read_back = tuple(map(own_name, self._of_command.read_back()))
-        asked = tuple(map(own_name, self._of_command.begun().asked))
-        return {"read_back": read_back, "wildcards": wildcards, "asked": asked}
+        return self.uses_of(observed), self._of_command.begun(), self._of_command.read_back()
 
     def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
         """Return the record so far, the tree's root and the node's home, and begin a full record."""
