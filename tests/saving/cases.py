@@ -112,11 +112,12 @@ def _visible():
 
 
 def _check_stopped(kind, start, local, has_power, may_hide):
-    found = state(Path()) if may_hide else _visible()
+    visible = _visible()
+    found = state(Path()) if may_hide else visible
     for text in texts(start):
         if any([other.startswith(text) for other in texts(local)]):
             assert any([other.startswith(text) for other in texts(found)]), f"{text[:20]!r} is lost"
-    for name, value in _visible().items():
+    for name, value in visible.items():
         if isinstance(value, tuple) and value[0] not in [*texts(start), *texts(local)]:
             is_begun = isinstance(local.get(name), tuple) and local[name][0].startswith(value[0])
             is_growing = name.endswith(".log") and isinstance(start.get(name), tuple)
@@ -124,7 +125,7 @@ def _check_stopped(kind, start, local, has_power, may_hide):
             assert is_growing or _is_like_local(kind, start, local, has_power), f"{name!r} is half"
     for name, value in start.items():  # a file is replaced only by the whole of its successor
         if isinstance(value, tuple) and isinstance(local.get(name), tuple) and not name.endswith(".log"):
-            assert _visible().get(name, (None,))[0] in (value[0], local[name][0]), f"{name!r} is damaged"
+            assert visible.get(name, (None,))[0] in (value[0], local[name][0]), f"{name!r} is damaged"
 
 
 def _is_like_local(kind, start, local, has_power):

@@ -76,7 +76,8 @@ def perform(operations):
     for kind, name, other, text in operations:
         with contextlib.suppress(OSError):
             _perform(kind, Path(name), Path(other), text)
-            for link in [path for path in _walk(Path()) if path.is_symlink() and not _is_inside(path)]:
+            links = [Path(name) for name, entry in _walk(".") if entry.is_symlink()]
+            for link in [link for link in links if not _is_inside(link)]:
                 link.unlink()  # it could not return
 
 
@@ -143,23 +144,23 @@ def _perform(kind, path, other, text):  # noqa: C901 - a table
         (path / "inner").write_text(text)
 
 
-def _walk(folder):
-    for path in sorted(folder.iterdir()):
-        yield path
-        if path.is_dir() and not path.is_symlink():
-            yield from _walk(path)
+def _walk(folder, prefix=""):
+    for entry in sorted(os.scandir(folder), key=lambda entry: entry.name):
+        yield prefix + entry.name, entry
+        if entry.is_dir(follow_symlinks=False):
+            yield from _walk(entry, f"{prefix}{entry.name}/")
 
 
 def state(root):
     """Return by name the text and the execute bit of a file, the target of a link, or None for a folder."""
     found = {}
-    for path in _walk(root):
-        mode = path.lstat().st_mode
-        name = path.relative_to(root).as_posix()
+    for name, entry in _walk(root):
+        mode = entry.stat(follow_symlinks=False).st_mode
         if stat.S_ISREG(mode):
-            found[name] = (path.read_text(), bool(mode & stat.S_IXUSR))
+            with open(entry, "rb", 0) as file:  # noqa: PTH123 - quicker
+                found[name] = (file.read().decode(), bool(mode & stat.S_IXUSR))
         else:
-            found[name] = path.readlink() if stat.S_ISLNK(mode) else None
+            found[name] = Path(entry).readlink() if stat.S_ISLNK(mode) else None
     return found
 
 
