@@ -119,9 +119,9 @@ def in_safe_order(actions: Mapping[str, Action]) -> list[Action]:
             required[parent].append(place)
         elif above and above.displaces:
             required[place].append(parent)
-        if action.moved_from and action.content:
+        if action.content and action.moved_from in actions:
             wished[place].append(action.moved_from)
-        elif action.moved_from:
+        elif not action.content and os.path.dirname(action.moved_from) in actions:
             required[place].append(os.path.dirname(action.moved_from))
         if (main := database_of(place)) != place and main in actions and actions[main].displaces:
             # No log may ever stand beside another version of its database.

@@ -30,6 +30,7 @@ class Change(NamedTuple):
         is_update: whether the task has read that first.
         is_claim: whether it has created the file on the condition that there was none, as a lock is.
         may_be_append: whether its node could not tell an append from a new version.
+        is_successor: whether it may be all that is left of a file of the user's, and so is no scratch file.
     """
 
     name: str
@@ -41,6 +42,7 @@ class Change(NamedTuple):
     is_update: bool = False
     is_claim: bool = False
     may_be_append: bool = False
+    is_successor: bool = False
 
     @property
     def is_regular(self) -> bool:

@@ -21,6 +21,7 @@ from swarm.results.sources import Place, SaveRules, Source
 from swarm.trees.changes import Version, is_newer, version_of
 from swarm.trees.descriptors import reading
 from swarm.trees.originals import DELETED, Original, link_digest
+from swarm.trees.writer import is_equal
 
 
 class Reason(enum.StrEnum):
@@ -29,6 +30,7 @@ class Reason(enum.StrEnum):
     EDITED = "has changed since the job was submitted"
     NOT_SENT = "was not sent to the task, so it is kept"
     IN_USE = "is open for writing"
+    SAVED_BEFORE = "is kept, since the job was saved here before"
     FOLDER = "is a folder"
     NO_FOLDER = "is no folder"
     OF_ANOTHER_TASK = "is another task's"
@@ -74,7 +76,7 @@ class Judge:
         if verdict is None:
             verdict = Verdict(None if is_moved else self._why_file_stays(change, present, source, writer))
         if verdict.reason is None and source.is_repeat and self._rules.place == Place.OWN:
-            return Verdict(Reason.EDITED)
+            return Verdict(Reason.SAVED_BEFORE)
         if verdict.reason is None and self.is_in_use(place):
             return Verdict(Reason.IN_USE)
         return verdict
@@ -131,6 +133,12 @@ class Judge:
                 "the other; wait for one of them first, or pass its future as an argument"
             )
             return Verdict(Reason.OF_ANOTHER_TASK, fault if self._rules.reports_updates else "")
+        if (
+            (writer.is_successor if is_later else change.is_successor)
+            and present is not None
+            and not has_seen
+        ):
+            return Verdict(Reason.OF_ANOTHER_TASK, self._collision(change, present, source))
         is_blind = self._is_copy or change.kind == Kind.FILE
         if not (is_ordered and is_blind) or writer.appends or change.is_claim:
             return None if has_seen else Verdict(Reason.OF_ANOTHER_TASK)
@@ -141,6 +149,16 @@ class Judge:
             )
             return Verdict(Reason.OF_ANOTHER_TASK, fault)
         return Verdict(None if is_later else Reason.OF_A_LATER_TASK)
+
+    def _collision(self, change: Change, present: Present, source: Source) -> str:
+        """Return the fault of two tasks that have moved files to one name, "" if that is none."""
+        is_same = change.content and not self._is_copy and is_equal(Path(change.content), Path(present.path))
+        if is_same or not self._rules.reports_updates:
+            return ""
+        return (
+            f"{source.label!r} and another task have each put a file at {change.name!r} without seeing the "
+            "other's; give each its own name, or wait for one of them first"
+        )
 
     def _why_file_stays(
         self, change: Change, present: Present, source: Source, writer: Writer | None

@@ -180,15 +180,21 @@ class Decisions:
         """Return by new name the places of what no task sees in a moved folder, such as ``.git``."""
         removed = {name for name, one in self._changes.items() if one.found and one.found.change == DELETED}
         leftovers = {}
-        for old, new in moved_folders(moves, removed).items():
+        for old, new in moved_folders(moves).items():
             folder = self._existing_folder(old)
-            if folder is None or folder.place != self._locate(old) or self._existing_folder(new):
+            if folder is None or folder.place != self._locate(old):
                 continue
-            for place in self._folder.inside(folder.place):
-                last = os.path.basename(place)
-                is_unseen = f"{old}/{last}" not in self._changes and f"{new}/{last}" not in self._changes
-                if is_unseen and place not in self._folder.actions and is_unlisted(Path(folder.place), last):
-                    leftovers[f"{new}/{last}"] = place
+            names = [os.path.basename(place) for place in self._folder.inside(folder.place)]
+            unchanged = [last for last in names if f"{old}/{last}" not in self._changes]
+            unlisted = [last for last in unchanged if is_unlisted(Path(folder.place), last)]
+            if old in removed and not self._existing_folder(new):
+                for last in unlisted:
+                    place = os.path.join(folder.place, last)
+                    if f"{new}/{last}" not in self._changes and place not in self._folder.actions:
+                        leftovers[f"{new}/{last}"] = place
+            elif unlisted == unchanged:  # whether the folder has moved, or only its files, is not known
+                for last in [last for last in unlisted if last != "__pycache__"]:
+                    self._report.left_behind(os.path.join(folder.place, last), new)
         return leftovers
 
     def _move_along(self, name: str, old: str) -> None:
@@ -318,8 +324,9 @@ class Decisions:
         if verdict.reason is not None or (is_gone and not self._source.is_forced(name)):
             self._refuse(name, verdict.reason)
         if verdict.reason is None:
-            if present is not None:
+            if present is not None and name not in self._moved_from:
                 self._inherit_mode(change, present)
+            if present is not None:
                 self._displace(change, place, present)
             action = self._place(change, place)
             action.facts += facts
@@ -360,10 +367,16 @@ class Decisions:
     def _rely_on(self, place: str, change: Change) -> None:
         """Take a file that is there already for the task's."""
         action = self._folder.actions.get(place) or self._folder.decide(place, None)
-        action.writer = self._folder.writer(place) or self._writer(change)
+        writer = self._folder.writer(place) or self._writer(change)
+        action.writer = writer._replace(is_successor=writer.is_successor or change.is_successor)
 
     def _writer(self, change: Change) -> Writer:
-        return Writer(self._source.key, is_update=change.is_update, may_be_append=change.may_be_append)
+        return Writer(
+            self._source.key,
+            is_update=change.is_update,
+            may_be_append=change.may_be_append,
+            is_successor=change.is_successor,
+        )
 
     def _adjust_link(self, change: Change) -> None:
         if stat.S_ISLNK(change.mode) and not self._is_copy:
@@ -409,6 +422,7 @@ class Decisions:
         if present is None and not found.size and change.name not in self._held:
             action = self._folder.decide(place, Kind.APPEND, self._source.label, change.content)
             action.is_exclusive = self._is_exclusive(change.name, action)
+            action.mode = stat.S_IMODE(change.mode) if self._is_copy else 0
             self._note_append(action, subject, BEGUN, is_first=True)
             self._report.note(change.name, place, is_new=True)
             return True
@@ -460,7 +474,7 @@ class Decisions:
             else:
                 action = self._folder.decide(place, Kind.APPEND, self._source.label, change.content)
                 action.skipped_bytes = found.size
-        if (found.mtime_ns or not found.size) and not self._is_copy:  # else the task's copy had another mode
+        if found.mtime_ns or not found.size:  # else the task's copy had another mode
             # A task may restrict the file or make it executable, and no other undoes that.
             old = action.mode or stat.S_IMODE(present.status.st_mode)
             new = old & (change.mode | 0o7111) | change.mode & 0o111

@@ -59,12 +59,13 @@ def save_in_copy(
     originals = {}
     for name, parts in whole.items():
         kind = layers.kind_of(parts)
+        _, size, _ = parts[0].original or (b"", 0, 0)
         if kind not in _TYPES:
-            originals[name] = Original(b"", 0, DELETED)
+            originals[name] = Original(b"", size, DELETED)
         elif parts[-1].is_new_mode:
             originals[name] = NEW_MODE
         elif name in updated:
-            originals[name] = Original(b"", 0, UPDATED)
+            originals[name] = Original(b"", size, UPDATED)
     with saver.new_area() as area:
         stage_layers(first := Staged(area), whole, originals)
         sources = [source_of(first)]

@@ -42,8 +42,8 @@ def moved_files(changes: Sequence[Change], displaced: Mapping[str, Present]) -> 
     return _paired(digests, equals)
 
 
-def moved_folders(moves: Mapping[str, str], removed: set[str]) -> dict[str, str]:
-    """Return by old name the new one of each `removed` folder whose moved files have gone the same way."""
+def moved_folders(moves: Mapping[str, str]) -> dict[str, str]:
+    """Return by old name the new one of each folder whose moved files have gone the same way."""
     goals = defaultdict[str, set[str]](set)
     for new_name, old_name in moves.items():
         old, new, is_alike = old_name, new_name, True
@@ -51,7 +51,7 @@ def moved_folders(moves: Mapping[str, str], removed: set[str]) -> dict[str, str]
             is_alike &= posixpath.basename(old) == posixpath.basename(new)
             old, new = posixpath.dirname(old), posixpath.dirname(new)
             goals[old].add(new if is_alike else "")
-    return {old: goal for old, (goal, *others) in goals.items() if old in removed and goal and not others}
+    return {old: goal for old, (goal, *others) in goals.items() if goal not in ("", old) and not others}
 
 
 def _paired(digests: dict[str, bytes], equals: dict[bytes, list[str]]) -> dict[str, str]:

@@ -92,7 +92,15 @@ class Report:
 
     def kept(self, place: str, reason: Reason) -> None:
         """Take that a file stays which a task has deleted."""
-        self._say_conflict(f"{self.shown(place)} {reason}, so it is kept although a task deleted it")
+        self._say_conflict(f"{self.shown(place)} {reason}, so it is kept although a task moved or deleted it")
+
+    def left_behind(self, place: str, goal: str) -> None:
+        """Take that the files beside something unlisted have all moved to a folder, if that is a folder too."""
+        if os.path.isdir(place):
+            self._say_conflict(
+                f"warning: {self.shown(place)} stays where it is, although the files beside it have moved to "
+                f"{goal}; tasks do not see it, so move it yourself if it belongs there"
+            )
 
     def doubt(self, source: Source) -> None:
         """Take that a file is kept which a doubtful task has displaced."""

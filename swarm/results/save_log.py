@@ -14,7 +14,8 @@ ROWS_MAX: Final = 1_000_000
 _SCHEMA: Final = f"""
     PRAGMA synchronous = OFF;
     CREATE TABLE IF NOT EXISTS saved (subject BLOB, fact BLOB, UNIQUE (subject, fact));
-    CREATE TABLE IF NOT EXISTS writers (place BLOB UNIQUE, key, version, is_update, may_be_append, appends);
+    CREATE TABLE IF NOT EXISTS writers (place BLOB UNIQUE, key, version, is_update, may_be_append, appends,
+        is_successor);
     DELETE FROM saved WHERE rowid <= (SELECT max(rowid) FROM saved) - {ROWS_MAX};
     DELETE FROM writers WHERE rowid <= (SELECT max(rowid) FROM writers) - {ROWS_MAX};
 """  # noqa: S608 - a constant
@@ -37,7 +38,7 @@ class Writer(NamedTuple):
     Attributes:
         key: as in `Source`.
         version: `version_text` of what it has left.
-        is_update, may_be_append: as in `Change`.
+        is_update, may_be_append, is_successor: as in `Change`.
     """
 
     key: str
@@ -45,6 +46,7 @@ class Writer(NamedTuple):
     is_update: bool = False
     may_be_append: bool = False
     appends: int = NO_APPEND
+    is_successor: bool = False
 
 
 def version_text(status: os.stat_result | None, mtime_ns: int = 0) -> str:
@@ -90,7 +92,7 @@ class SaveLog:
                 database.execute("BEGIN IMMEDIATE")
                 for fact in facts:
                     _insert(database, fact)
-                database.executemany("INSERT OR REPLACE INTO writers VALUES (?, ?, ?, ?, ?, ?)", rows)
+                database.executemany("INSERT OR REPLACE INTO writers VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
     def has(self, subject: str, fact: str | None = None) -> bool:
         """Return whether a fact is recorded, or with None, any about the subject."""
@@ -104,8 +106,8 @@ class SaveLog:
 
     def writer_of(self, place: str) -> Writer | None:
         """Return the last task that has changed what is at an absolute path, None if none is known."""
-        statement = "SELECT key, version, is_update, may_be_append, appends FROM writers WHERE place = ?"
-        return next(map(Writer._make, self._rows(statement, place)), None)
+        rows = self._rows("SELECT * FROM writers WHERE place = ?", place)
+        return Writer._make(rows[0][1:]) if rows else None
 
     def _rows(self, statement: str, *texts: str) -> list[tuple[Any, ...]]:
         with self._opened() as database:

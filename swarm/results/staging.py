@@ -17,6 +17,7 @@ import stat
 import time
 import weakref
 import zlib
+from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path, PurePosixPath
 from typing import Final, Self, final
@@ -170,7 +171,7 @@ class Staged:
     def changes(self) -> list[Change]:
         """Return the removals from the deepest on, then the :meth:`entries`; raises as those do."""
         given = as_overwritten(self.originals)
-        changes = []
+        changes, successors = [], self._successors(given)
         for name in sorted(given.keys() - self._entries.keys(), reverse=True):
             if given[name].change == DELETED:
                 self._check_inside(name, posixpath.dirname(name))
@@ -189,9 +190,24 @@ class Staged:
                     is_update=how == UPDATED,
                     is_claim=how == CLAIMED,
                     may_be_append=how == UNOBSERVED,
+                    is_successor=entry.name in successors,
                 )
             )
         return changes
+
+    def _successors(self, given: dict[str, Original]) -> set[str]:
+        """Return the files that may have been moved or converted from those that the task has displaced."""
+        displaced = {name: one for name, one in given.items() if one.size and one.change != APPENDED}
+        whole = {
+            name: entry.status.st_size
+            for name, entry in self._entries.items()
+            if entry.is_file and not (name in given and given[name].change == APPENDED)
+        }
+        if len(whole) <= len(displaced.keys() - whole.keys()):
+            return set(whole)
+        sizes = Counter([one.size for one in displaced.values()])
+        own_sizes = {name: one.size for name, one in displaced.items()}
+        return {name for name, size in whole.items() if sizes[size] > (own_sizes.get(name) == size)}
 
     def _check_inside(self, name: str, path: str) -> None:
         steps, reached, hops = path.split("/")[::-1], list[str](), 0

@@ -180,6 +180,7 @@ class Writes:
             tree.fill(str(path), status)
         if name in tree.held or status.st_nlink > 1 or not os.access(path.parent, os.W_OK):
             self._copy(path, name, 0, status.st_size, mode)
+            os.utime(self._place(name), ns=(status.st_atime_ns, status.st_mtime_ns))
         else:
             path.rename(self._place(name)).chmod(mode | stat.S_IRUSR)
         if is_unobserved:

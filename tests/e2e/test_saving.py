@@ -48,16 +48,53 @@ def test_later_commands_do_not_repeat_a_save(laptop):
     assert state(Path()) == restored | {"count": b"1\n", "settings.graph": b"2\n"}
 
 
-def test_a_killed_command_leaves_no_half_of_an_append(laptop):
-    rows = 'open("rows", "a").writelines(f"{number:09}\\n" * 100_000 for number in range(40))'
+@pytest.mark.parametrize("command", ["results", "retry"])
+def test_a_killed_command_leaves_no_half_of_an_append(laptop, command):
+    rows = 'open("rows", "a").writelines(f"{number:09}\\n" * 100_000 for number in range(20))'
     write({"rows": "head\n", "add.py": rows})
     with laptop.start("submit", "add.py") as submit:
         while Path("rows").stat().st_size == 5 and submit.poll() is None:
             time.sleep(0.001)
         submit.kill()
         job = job_in(submit.communicate()[1])
-    laptop.run("results", job)
+    laptop.run(command, job)
     assert Path("rows").read_text() == "head\n" + "".join(
-        [f"{number:09}\n" * 100_000 for number in range(40)]
+        [f"{number:09}\n" * 100_000 for number in range(20)]
     )
     assert set(state(Path())) == {"rows", "add.py"}
+
+
+FILING = """
+import os, networkx, swarm, sys
+def file(camera):
+    number = 0
+    while os.path.exists(f"all/{number}"):
+        number += 1
+    os.rename(f"{camera}/img", f"all/{number}")
+with swarm.connect() as mesh:
+    if sys.argv[1] == "futures":
+        swarm.gather([mesh.submit(file, camera) for camera in "ab"])
+    else:
+        graph = networkx.DiGraph()
+        graph.add_nodes_from([(camera, {"task": swarm.task(file, camera)}) for camera in "ab"])
+        mesh.run_graph(graph).result()
+"""
+
+
+@pytest.mark.parametrize(
+    "line", ["map a/img b/img -- mv -n {} all/", "submit job.py futures", "submit job.py graph"]
+)
+def test_files_that_unordered_tasks_move_to_one_name_are_not_lost(laptop, line):
+    write({"a/img": "first", "b/img": "second", "all/note": "", "job.py": FILING})
+    laptop.run(*line.split(), code=1)
+    kept = [content for name, content in state(Path()).items() if not name.startswith("swarm-")]
+    assert b"first" in kept
+    assert b"second" in kept
+
+
+def test_a_moved_file_keeps_its_time_and_its_other_name(laptop):
+    write({"a": "photo"})
+    os.utime("a", (1e9, 1e9))
+    os.link("a", "favourite")
+    laptop.run("submit", "--command", "--", "mv", "a", "b")
+    assert (Path("b").stat().st_mtime, Path("b").samefile("favourite")) == (1e9, True)

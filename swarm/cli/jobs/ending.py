@@ -14,6 +14,7 @@ from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
+from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import asker, job_details, job_row, with_work
 from swarm.client.management.results import Listing, has_files, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
@@ -100,7 +101,8 @@ def show_end(
             job.state = "failed"
         delivery.deliver(opened, tasks)
     except (SwarmError, TimeoutError, KeyboardInterrupt):
-        complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")
+        command = f"swarm results {name}" if destination_of(name) else f"swarm results {name} --save DIR"
+        complain(f"job {name} has ended and keeps its results; `{command}` saves them")
         raise
     delivery.report_fetched(opened, tasks)
     note_saved(name, delivery)

@@ -28,6 +28,7 @@ from swarm.cli.shared import (
 )
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
+from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import asker, job_details, job_row, job_with_task, task_rows
 from swarm.client.management.results import Result, has_files, list_results, stored_results
 from swarm.core.ids import short
@@ -199,7 +200,11 @@ def _show_summary(
     elif save is not None:
         click.echo(f"saved the results of {counted(len(tasks) - delivery.lost, 'task')} in {save}")
     elif output is None and are_files:
-        complain(f"save the files with `swarm results {identity} --save DIR`")
+        recorded = destination_of(short(tasks[0][0].job))
+        already = (
+            "the job's files were saved before; to get them again, " if recorded and recorded.is_saved else ""
+        )
+        complain(f"{already}save the files with `swarm results {identity} --save DIR`")
     elif output is None and is_empty:
         complain(f"the results are empty; `swarm logs {identity}` shows the output")
 

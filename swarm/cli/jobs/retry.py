@@ -30,11 +30,13 @@ from swarm.cli.shared import (
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
+from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import ENDED, asker, whole_job
 from swarm.client.management.results import list_results
 from swarm.client.specs.allowed_misses import allowed_paths, allows_missing
 from swarm.core.errors import SwarmError
 from swarm.core.ids import short
+from swarm.results.interrupted import complete_saves
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -108,7 +110,15 @@ def retry_command(identity: str, **values: Any) -> int:
         raise click.UsageError("--rerun needs --update")
     with connect(args.home, args.mesh, "swarm retry") as opened:
         row = whole_job(asker(opened), identity)
-        if not args.update and (retry := _stored_retry(opened, row)):
+        if recorded := destination_of(row["job"]):
+            complete_saves(Path(recorded.folder), complain)
+        try:
+            retry = None if args.update else _stored_retry(opened, row)
+        except Refused:
+            if row["state"] != "done" or recorded is None or recorded.is_saved:
+                raise
+            return _save_again(row["job"], args)
+        if retry:
             return _run(opened, *retry, row, args)
         _check_update(row)
     from swarm.cli.jobs.retrying.update import Update
@@ -145,6 +155,16 @@ def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, by
             raise
     complain("results are lost and their inputs are not stored, so they are computed as with --update")
     return None
+
+
+def _save_again(job: str, args: RetryArguments) -> int:
+    """Save the results of a job that has nothing to run again, and return the exit code."""
+    from swarm.cli.jobs.results import results_command
+
+    complain(f"job {job} is done, so only its results are left to save")
+    names = ("save", "is_tree", "submitted_at", "output", "home", "mesh", "as_json")
+    options = {name: getattr(args, name) for name in names}
+    return int(click.get_current_context().invoke(results_command, identity=job, task=None, **options))
 
 
 def _check_update(row: dict[str, Any]) -> None:

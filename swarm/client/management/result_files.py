@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import hashlib
 import io
@@ -40,9 +41,10 @@ def writing_into(folder: Path, option: str) -> Iterator[None]:
         culprit = getattr(error, "filename", None)
         if culprit is not None and Path(culprit) != folder:
             reason = f"{culprit}: {reason}"
-        raise StorageError(
-            f"cannot write into {folder}: {reason}; choose another directory with {option}"
-        ) from None
+        cure = f"choose another directory with {option}"
+        if getattr(error, "errno", None) == errno.ENOSPC:
+            cure = f"make room, or {cure}"
+        raise StorageError(f"cannot write into {folder}: {reason}; {cure}") from None
 
 
 @final

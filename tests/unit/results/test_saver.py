@@ -126,6 +126,42 @@ def test_a_moved_folder_takes_along_what_no_task_sees():
     assert not Path("old").exists()
 
 
+def test_a_moved_folder_stays_for_a_new_or_open_file_of_the_user():
+    write_mapping({"old/a": "1", "old/b": "2", "old/.DS_Store": "3", "old/new": "mine"}, Path())
+    originals = {name: given(name, DELETED) for name in ("old", "old/a", "old/b")}
+    with Path("old/b").open("a"):
+        save({"new/a": "1", "new/b": "2"}, originals)
+    assert texts() == {"new/a": "1", "new/b": "2", "new/.DS_Store": "3", "old/b": "2", "old/new": "mine"}
+
+
+def test_what_no_task_sees_is_named_if_it_may_have_had_to_move(capsys):
+    write_mapping({"old/a": "1", "old/.git/HEAD": "2"}, Path())
+    save({"new/a": "1", "old/b": "3"}, {"old/a": given("old/a", DELETED)})
+    assert "old/.git stays" in capsys.readouterr().out
+
+
+def test_moved_files_keep_their_own_modes():
+    write_mapping({"1": "one", "2": "second"}, Path())
+    Path("2").chmod(0o444)
+    save({"2": "one", "3": "second"}, {"1": given("1", DELETED), "2": given("2")})
+    assert [stat.S_IMODE(Path(name).stat().st_mode) for name in "23"] == [0o644, 0o444]
+
+
+@pytest.mark.parametrize("turns", [(0, 1), (1, 0)])
+@pytest.mark.parametrize("task", ["moves", "moves and notes", "converts"])
+def test_files_that_tasks_move_to_one_name_are_all_kept(turns, task):
+    write_mapping({"0.jpg": "first", "1.jpg": "second"}, Path())
+    saver = Saver(Path(), print, SaveRules(reports_updates=True))
+    for turn in turns:
+        files = {"all.jpg": Path(f"{turn}.jpg").read_text() + "!" * (task == "converts")}
+        files |= {"scratch": str(turn)} if task == "moves and notes" else {}
+        save(files, {f"{turn}.jpg": given(f"{turn}.jpg", DELETED)}, saver, str(turn), turn=Turn("", turn))
+    found = texts()
+    assert found.pop("scratch", "1") == "1"
+    assert sorted([text.rstrip("!") for text in found.values()]) == ["first", "second"]
+    assert list(saver.faults) == ["all.jpg"]
+
+
 def test_a_moved_file_keeps_its_other_names_and_is_copied_where_links_are_impossible(monkeypatch):
     write_mapping({"a": "1", "b": "2"}, Path())
     os.link("a", "twin")
