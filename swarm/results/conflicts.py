@@ -153,7 +153,7 @@ class Judge:
     def _collision(self, change: Change, present: Present, source: Source) -> str:
         """Return the fault of two tasks that have moved files to one name, "" if that is none."""
         is_same = change.content and not self._is_copy and is_equal(Path(change.content), Path(present.path))
-        if is_same or not self._rules.reports_updates:
+        if is_same:
             return ""
         return (
             f"{source.label!r} and another task have each put a file at {change.name!r} without seeing the "

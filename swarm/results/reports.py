@@ -95,7 +95,7 @@ class Report:
         self._say_conflict(f"{self.shown(place)} {reason}, so it is kept although a task moved or deleted it")
 
     def left_behind(self, place: str, goal: str) -> None:
-        """Take that the files beside something unlisted have all moved to a folder, if that is a folder too."""
+        """Take that the files beside an unlisted folder have all moved to another."""
         if os.path.isdir(place):
             self._say_conflict(
                 f"warning: {self.shown(place)} stays where it is, although the files beside it have moved to "

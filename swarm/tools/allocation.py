@@ -26,6 +26,7 @@ from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime.folders.entered import entered
 from swarm.home.directory import known_home
 from swarm.reservations import reserve
+from swarm.results.doubts import standing_doubt
 from swarm.results.sources import SaveRules, Source
 from swarm.results.staging import Staged, why_not_saved
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
@@ -178,7 +179,8 @@ class Allocation:
                     stage_changes(member.folder, node["name"], staged, self._say)
                 except SwarmError as error:
                     errors.append(error)
-                sources.append(Source(staged, node["name"], str(node["id"]), given_at=self._began))
+                doubt = standing_doubt(staged.doubts, Path(), f"mpirun-{self._began:.0f}")
+                sources.append(Source(staged, node["name"], str(node["id"]), None, self._began, doubt=doubt))
             for originals in [source.staged.originals for source in sources]:
                 for name, one in list(originals.items()):
                     if one.change == DELETED and (errors or any(map(Path(name).is_relative_to, kept))):

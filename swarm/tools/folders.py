@@ -16,7 +16,7 @@ from swarm.exec.runtime.folders.entered import entered
 from swarm.results.staging import Staged, why_not_saved
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
-from swarm.trees.originals import pack_originals, read_originals
+from swarm.trees.originals import pack_originals, read_doubts, read_originals
 from swarm.trees.walk import Entry, walk
 from swarm.workspace.errors import NeedsPrivileges
 
@@ -49,7 +49,8 @@ def serve_changes(stream: Stream, folders: list[str]) -> list[str]:
         return []
     warnings, gathered = outside.collect(), tree.folder.with_name("gathered")
     gathered.mkdir()
-    stream.send(VALUE, pack_originals(tree.gather(gathered, warnings.append)).encode())
+    originals = tree.gather(gathered, warnings.append)
+    stream.send(VALUE, pack_originals(originals, tree.doubts()).encode())
     _send_entries(stream, walk(gathered))
     return warnings
 
@@ -111,7 +112,8 @@ def stage_changes(stream: Stream, node: str, staged: Staged, say: Callable[[str]
         raise SwarmError(f"{node} has stopped in the middle of a file")
 
     heads = (data for kind, data in messages if kind == VALUE)
-    staged.originals = read_originals(bytes(next(heads, b"")).decode())
+    comment = bytes(next(heads, b"")).decode()
+    staged.originals, staged.doubts = read_originals(comment), read_doubts(comment)
     for head in heads:
         name, mode = pickle.loads(head)
         try:

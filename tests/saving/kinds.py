@@ -132,10 +132,11 @@ def script(node, steps):
 
 
 def mapped(node, steps):
-    """The task is one of three that all append to one table and overwrite one scratch file."""
+    """The task is one of three that append to one table. The others overwrite one scratch file."""
     tasks = []
     for number, own in enumerate([[], _joined(steps), []]):
         shared = [("append", "rows.log", "-", f"append {number}\n"), ("write", "scratch", "-", f"{number}\n")]
+        shared = shared[:1] if own else shared  # it might be all that is left of a file that the task removes
         tasks.append([_result(number, Node(node.scratch, node.rng).archive(own + shared))])
         node.run(own + shared)
     return command(tasks)
