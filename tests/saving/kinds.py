@@ -16,7 +16,7 @@ from swarm.cli.jobs.saving.delivery import Delivery
 from swarm.client.management.results import CREATED, Result
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.workspaces import SessionFiles
-from swarm.exec.runtime.steps.gathered import changes_in
+from swarm.exec.runtime.data.gathered_changes import changes_in
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
 from swarm.results.sources import Place, SaveRules, Source

@@ -160,7 +160,7 @@ class _Graph:
         self._passed_on = {
             name for run in runs for name, seen in run.seen.items() if seen.is_inherited and seen.is_read
         }
-        self._passed_on.update([name for run in runs for name in run.begun])
+        self._passed_on.update([name for run in runs for name in (*run.begun, *_successors(run))])
         for run in runs:
             for path in run.left_outside:
                 for place in steps_to(path):
@@ -240,6 +240,23 @@ class _Graph:
 
 def _order_of(runs: list[StepRecord], targets: list[StepRecord]) -> Reachability:
     return Reachability({run.order[0]: run.parents for run in runs}, {run.order[0] for run in targets})
+
+
+def _successors(run: StepRecord) -> list[str]:
+    """Return the files that a run may have moved or converted from the user's. They are no scratch files."""
+    displaced = {
+        name: seen.digest
+        for name, (kind, digest, _) in run.changes.items()
+        if kind in _WHOLE and (seen := run.seen.get(name)) and seen.version[1:] and not seen.is_inherited
+        if seen.digest != digest or kind == REMOVED
+    }
+    if not displaced:
+        return []
+    files = {name: digest for name, (kind, digest, _) in run.changes.items() if kind == FILE}
+    if len(files) <= len(displaced.keys() - files.keys()):
+        return list(files)
+    contents = set(displaced.values())
+    return [name for name, digest in files.items() if digest in contents]
 
 
 def _change_of(run: StepRecord, name: str) -> _Use:
