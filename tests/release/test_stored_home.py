@@ -276,7 +276,7 @@ def check_quorums(node):
     second.join(recorder.ask(home, "invite")["invitation"], "--tag", "gate=open")
     for name in ("quorum", "resumed"):
         wait_for(lambda name=name: job_named(node, name)["state"] == "done", 60, f"the end of {name}")
-        assert saved_result(node, name) == b"42"
+        assert set(saved_results(node, name)) == {b"42"}  # 0.10.0 keeps both results of the quorum
 
 
 def check_files_schedules_services_and_lasting_folders(release, node, before):
