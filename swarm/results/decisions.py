@@ -16,7 +16,7 @@ from swarm.results.changes import Change, Kind
 from swarm.results.conflicts import Judge, Reason, Verdict
 from swarm.results.databases import SIDE_FILES, database_of
 from swarm.results.headers import HEAD_BYTES, repeated_header
-from swarm.results.moves import moved_files, moved_folders
+from swarm.results.moves import is_same_time, moved_files, moved_folders
 from swarm.results.planned_folder import PlannedFolder, Present, places_beside
 from swarm.results.reports import Report
 from swarm.results.save_log import BEGUN, EXTENDED, Fact, Writer, append_subject
@@ -187,7 +187,7 @@ class Decisions:
             names = [os.path.basename(place) for place in self._folder.inside(folder.place)]
             unchanged = [last for last in names if f"{old}/{last}" not in self._changes]
             unlisted = [last for last in unchanged if is_unlisted(Path(folder.place), last)]
-            if old in removed and not self._existing_folder(new):
+            if (old in removed or self._has_time_of(new, folder.place)) and not self._existing_folder(new):
                 for last in unlisted:
                     place = os.path.join(folder.place, last)
                     if f"{new}/{last}" not in self._changes and place not in self._folder.actions:
@@ -196,6 +196,11 @@ class Decisions:
                 for last in [last for last in unlisted if last != "__pycache__"]:
                     self._report.left_behind(os.path.join(folder.place, last), new)
         return leftovers
+
+    def _has_time_of(self, name: str, place: str) -> bool:
+        """Return whether a task has left a folder with the time of another, as only a rename does."""
+        change, status = self._changes.get(name), self._folder.on_disk(place)
+        return change is not None and status is not None and is_same_time(change.mtime_ns, status.st_mtime_ns)
 
     def _move_along(self, name: str, old: str) -> None:
         del self._folder.actions[old]  # it has only made its folder count as empty

@@ -13,6 +13,11 @@ from swarm.trees.descriptors import reading
 from swarm.trees.originals import digest_and_size
 
 
+def is_same_time(one_ns: int, other_ns: int) -> bool:
+    """Return whether two times of files are equal, although an archive has kept one as a float."""
+    return abs(one_ns - other_ns) < 1000
+
+
 def moved_files(changes: Sequence[Change], displaced: Mapping[str, Present]) -> dict[str, str]:
     """Return by new name the old one of each file whose content is that of a displaced file; raises OSError.
 

@@ -23,6 +23,7 @@ from swarm.results.conflicts import Judge
 from swarm.results.decisions import Decisions
 from swarm.results.durability import sync_all
 from swarm.results.journal import Journal
+from swarm.results.moves import is_same_time
 from swarm.results.planned_folder import PlannedFolder
 from swarm.results.reports import Report, SavedFile
 from swarm.results.save_log import Fact, SaveLog, version_text
@@ -37,8 +38,6 @@ if TYPE_CHECKING:
 
 UNPLANNED_APPEND_BYTES_MAX: Final = 4096
 """No kill splits a write that is this small."""
-_SAME_TIME_NS: Final = 1000
-"""An archive keeps a time as a float."""
 
 
 @final
@@ -244,7 +243,7 @@ def _link(action: Action, state: FileState) -> None:
     copy, own = os.lstat(action.content), os.lstat(action.moved_from)
     # Results are readable and writable for their owner, whatever the original was.
     mode = 0 if (own.st_mode | 0o600) & 0o777 == copy.st_mode & 0o777 else stat.S_IMODE(copy.st_mode)
-    mtime_ns = 0 if abs(own.st_mtime_ns - copy.st_mtime_ns) < _SAME_TIME_NS else copy.st_mtime_ns
+    mtime_ns = 0 if is_same_time(own.st_mtime_ns, copy.st_mtime_ns) else copy.st_mtime_ns
     if os.path.samestat(copy, own):
         action.original = state
     elif state.matches(own) and (own.st_nlink == 1 or not (mode or mtime_ns)):  # other names would change too

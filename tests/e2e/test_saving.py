@@ -98,3 +98,14 @@ def test_a_moved_file_keeps_its_time_and_its_other_name(laptop):
     os.link("a", "favourite")
     laptop.run("submit", "--command", "--", "mv", "a", "b")
     assert (Path("b").stat().st_mtime, Path("b").samefile("favourite")) == (1e9, True)
+
+
+@pytest.mark.parametrize("words", [["--command", "--", "sh", "job.sh"], ["flow.toml"]])
+def test_a_moved_folder_takes_its_repository_along_although_its_name_is_used_again(laptop, words):
+    write(
+        {"site/page": "old", "site/.git/HEAD": "main", "job.sh": "mv site old; mkdir site; echo new >site/x"}
+    )
+    write({"flow.toml": '[[tasks]]\nid = "t"\ncommand = "sh job.sh"'})
+    os.utime("site", (1e9, 1e9))
+    laptop.run("submit", *words)
+    assert (state(Path("site")), Path("old/.git/HEAD").read_text()) == ({"x": b"new\n"}, "main")
