@@ -1,7 +1,8 @@
-"""examples/sales.py gives the output and files of its local run in every form, with no options."""
+"""examples/sales.py in every form, and a script that moves photos, give their local runs with no options."""
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 
@@ -10,6 +11,7 @@ import pytest
 from tests.netns.household import needs_household
 from tests.netns.household_cache import LIBRARIES, REPOSITORY
 from tests.netns.unlike_household import UnlikeHousehold
+from tests.saving.operations import state
 
 pytestmark = [*needs_household(), pytest.mark.gate]
 
@@ -103,3 +105,45 @@ def local(unlike):
 )
 def test_it_gives_the_local_run(unlike, local, line):
     assert run(unlike, line) == local
+
+
+PHOTOS = """
+import hashlib, os, time
+from pathlib import Path
+seen = set()
+for photo in sorted(Path("inbox").iterdir()):
+    digest = hashlib.sha256(photo.read_bytes()).digest()
+    year = Path(str(time.gmtime(photo.stat().st_mtime).tm_year))
+    year.mkdir(exist_ok=True)
+    photo.unlink() if digest in seen else photo.rename(year / photo.name)
+    seen.add(digest)
+os.rmdir("inbox")
+for number in (3, 2, 1):
+    os.rename(f"trip/{number}.jpg", f"trip/{number + 1}.jpg")
+os.rename("trip", "trip 2020")
+os.symlink("trip 2020", "trip")
+with open("index.csv", "a") as index:
+    print(len(seen), "photos", file=index)
+"""
+
+
+def test_a_script_that_reorganises_photos_leaves_the_files_of_its_local_run(unlike):
+    outcomes = []
+    for line in ("python photos.py", "swarm submit photos.py"):
+        unlike.clear_work()
+        names = [f"inbox/été {number}.jpg" for number in range(6)] + [
+            f"trip/{number}.jpg" for number in "123"
+        ]
+        paths = [unlike.write(name, f"{number % 5} {name[:4]}" * 9000) for number, name in enumerate(names)]
+        paths.append(unlike.write("trip/.DS_Store", "icons"))
+        for number, path in enumerate(paths):
+            os.utime(path, (1.5e9 + number * 2e7,) * 2)
+        by_inode = {path.stat().st_ino: path.name for path in paths}
+        unlike.write("index.csv", "count\n")
+        unlike.write("photos.py", PHOTOS)
+        unlike.sh(line)
+        moved = [path for path in unlike.work.rglob("*") if path.suffix == ".jpg" or path.name == ".DS_Store"]
+        origins = {path: (by_inode.get(path.stat().st_ino), path.stat().st_mtime) for path in moved}
+        outcomes.append((state(unlike.work), origins))
+    assert outcomes[1] == outcomes[0]
+    assert len(outcomes[0][1]) == 9
