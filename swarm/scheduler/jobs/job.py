@@ -58,6 +58,7 @@ from swarm.scheduler.jobs.task_graph import (
     told_failure,
     tolerated_producers,
 )
+from swarm.scheduler.jobs.task_specs import ITEMS_PART
 from swarm.scheduler.jobs.task_states import (
     ASSIGNED,
     CANCELLED,
@@ -68,7 +69,7 @@ from swarm.scheduler.jobs.task_states import (
     WAITING,
     Task,
 )
-from swarm.scheduler.jobs.task_table import ITEMS_PART, TaskTable
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.wire.checkpoint import Checkpoint
 from swarm.wire.facts import REUSED, Completion, Failure, Output
@@ -381,7 +382,7 @@ class Job:
                 evicted.append((task, list({**task.holders, **dict.fromkeys(task.copies, True)})))
                 task.holders = {}
                 task.copies = {}
-            self.tasks.pack(task)
+            self.tasks.write(task)
         return evicted
 
     def keep_only(self, tasks: list[Task]) -> None:
@@ -420,6 +421,8 @@ class Job:
             self._tolerated[task.index] = tolerated_producers(task)
         consumes = 1 if task.is_consuming() else 0
         for producer in producers_of(task):
+            if not is_group and self.tasks.link_packed(producer, task.index, consumes):
+                continue
             source = self.tasks.get(producer) or self._stand_in(producer)
             source.dependents.append(task.index)
             source.consumers_left += consumes
@@ -523,14 +526,14 @@ class Job:
         if task.index in self._tolerated:
             producers = [producer for producer in producers if not self.tolerates(task.index, producer)]
         for producer in producers:
-            source = self.tasks[producer]
-            if source.state != DONE:
+            state = self.tasks.state_of(producer)
+            if state != DONE:
                 task.waiting_count += 1
             is_nested = (
                 task.is_data and producer in self.groups.by_task and task.index not in self.fan_outs.templates
             )
-            if source.state in (FAILED, CANCELLED) or is_nested:  # only templates may take groups
-                broken = source
+            if state in (FAILED, CANCELLED) or is_nested:  # only templates may take groups
+                broken = self.tasks[producer]
         if task.is_final():  # such a producer could not be made again
             return
         is_over = self.end.verdict != "" and not self.end.is_reloaded
@@ -541,8 +544,8 @@ class Job:
             self._end(task, FAILED, dependency_failure(broken))
             return
         for producer in producers:
-            source = self.tasks[producer]
-            if source.is_released or source.is_unsure:
+            if self.tasks.may_lack_outputs(producer):
+                source = self.tasks[producer]
                 source.is_released = False
                 self.revive_if_lost(source)
         if task.waiting_count == 0:
@@ -680,6 +683,8 @@ class Job:
             self._hopeful.extend([index for index in task.dependents if index in self.early])
 
     def _unblock(self, index: int) -> None:
+        if self.tasks.unblock_packed(index):
+            return
         mark = self.tasks.mark()
         dependent = self.tasks[index]
         dependent.waiting_count -= 1

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.task_specs import ITEMS_PART
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
-from swarm.scheduler.jobs.task_table import ITEMS_PART, TaskTable
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.failed_inputs import digest_of_failure
 from swarm.wire.job_part import JobPart
@@ -121,12 +122,12 @@ def forget_bytes(task: Task) -> None:
 def missing_output(tasks: TaskTable, part: JobPart) -> str:
     """Return why an input that a part takes from earlier parts cannot exist, "" when all can.
 
-    Inputs from within a part were checked when it was decoded.
+    Inputs from within a part were checked when it was decoded, and every task has a first output.
     """
     for position, spec in enumerate(part.tasks):
         for place in range(0, len(spec.inputs), 2):
             source, output = spec.inputs[place], spec.inputs[place + 1]
-            known = tasks.get(source) if source < part.first_task else None
+            known = tasks.get(source) if output and source < part.first_task else None
             if known is not None and known.state != FAILED and output >= known.spec.output_count:
                 index = part.first_task + position
                 return f"task {index} needs output {output} of task {source}, which has none of that number"

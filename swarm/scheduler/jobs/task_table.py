@@ -1,6 +1,6 @@
 """The tasks of a job by index. Those in a long backlog, and those that ended a while ago, are packed.
 
-A `Task` with its `TaskSpec` takes up to two kilobytes, a packed one (`task_pages`) about 50 bytes: its spec
+A `Task` with its `TaskSpec` takes up to two kilobytes, a packed one (`task_pages`) 50 to 120 bytes: its spec
 is read again from its part, which the job's record holds anyway.
 
 Asking for a task unpacks it. The caller that made or unpacked a task may pack it again (`TaskTable.mark`), as
@@ -19,24 +19,21 @@ from swarm.scheduler.jobs.task_pages import (
     KEPT,
     PAGE_BITS,
     PAGE_MASK,
+    RELEASED,
     STATE_MASK,
+    NodeNumbers,
     Page,
     flags_of,
     inline_bytes,
     is_packable,
     selector,
 )
+from swarm.scheduler.jobs.task_specs import Specs
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, READY, WAITING, Task
 from swarm.wire.codec import pack
 from swarm.wire.fan_outs import FanOuts
-from swarm.wire.job_part import PartRows, TaskSpec
 
 ANY: Final = selector(list(range(CANCELLED + 1)))
-OPEN_PAGES_MAX: Final = 32
-"""So many pages of finished tasks, the last that were used, stay uncompressed."""
-READERS_MAX: Final = 256
-ITEMS_PART: Final = INDEX_MAX
-"""Stands for the part of the tasks that follow from fan-outs."""
 _STATES: Final = bytes([flags & STATE_MASK for flags in range(256)])
 
 
@@ -60,9 +57,9 @@ class TaskTable:
         self.job: Final = job
         self.parts: Final = {} if parts is None else parts
         self.fan_outs: Final = FanOuts()
-        self._readers: Final[dict[int, PartRows]] = {}
+        self._specs: Final = Specs(self.parts, self.fan_outs)
+        self._node_numbers: Final = NodeNumbers()
         self._pages: Final[dict[int, Page]] = {}
-        self._open: Final[dict[int, bool]] = {}
         self._packable: Final[list[Task]] = []  # in the order in which they were unpacked
         self._count = 0
         self.packed_count, self.packed_unfinished, self.packed_bytes = 0, 0, 0
@@ -77,7 +74,7 @@ class TaskTable:
         """Add a task, or replace the one of its index."""
         task.job, number = self.job, task.index >> PAGE_BITS
         if number not in self._pages:
-            self._pages[number] = Page()
+            self._pages[number] = Page(self._node_numbers)
         self._count += 1 if self.get(task.index) is None else 0
         self._pages[number].place(task.index & PAGE_MASK, task)
 
@@ -118,7 +115,13 @@ class TaskTable:
         task = page.tasks[at]
         if task is not None:
             return task.rank if task.state < DONE else 0.0
-        return page.row(at)[0] if page.flags[at] & STATE_MASK < DONE else 0.0
+        return page.ranks[at] if page.flags[at] & STATE_MASK < DONE else 0.0
+
+    def waiting_count_of(self, index: int) -> int:
+        """Return for how many producers a task waits, without unpacking it."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        task = page.tasks[at]
+        return page.waiting[at] if task is None else task.waiting_count
 
     def is_packed(self, index: int) -> bool:
         """Return whether a task of the table is packed."""
@@ -128,6 +131,28 @@ class TaskTable:
         """Return whether the outputs of a task are results of the job, without unpacking it."""
         page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
         return page.flags[at] & KEPT != 0 if page.is_packed(at) else self[index].is_kept
+
+    def may_lack_outputs(self, index: int) -> bool:
+        """Return whether a task is released or unsure, without unpacking it; no packed one is unsure."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        task = page.tasks[at]
+        return page.flags[at] & RELEASED != 0 if task is None else task.is_released or task.is_unsure
+
+    def link_packed(self, index: int, dependent: int, consumes: int) -> bool:
+        """Give a task a dependent, and so many more consumers, if it can stay packed; return whether so."""
+        page, at = self._pages.get(index >> PAGE_BITS), index & PAGE_MASK
+        if page is None or not page.is_packed(at):
+            return False
+        WORK.units += 1
+        return page.add_dependent(at, dependent, consumes)
+
+    def unblock_packed(self, index: int) -> bool:
+        """Let a task wait for one input less if it is packed and goes on waiting; return whether so."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        if page.tasks[at] is not None or page.waiting[at] < 2:
+            return False
+        page.waiting[at] -= 1
+        return True
 
     def block_packed(self, index: int) -> bool:
         """Let a packed task wait for one more input, without unpacking it; return whether it was READY."""
@@ -236,7 +261,7 @@ class TaskTable:
             self.pack(self._packable.pop())
 
     def take_finished(self, spared: int, most: int = INDEX_MAX) -> list[Task]:
-        """Return the tasks to pack between steps: the final and WAITING ones of all but the last `spared`."""
+        """Return the tasks to `write` between steps: the final and WAITING ones but the last `spared`."""
         if self._packable:
             self.finished.extend([task.index for task in self._packable])
             self._packable.clear()
@@ -253,15 +278,18 @@ class TaskTable:
     def pack(self, task: Task) -> None:
         """Pack a task to which nobody else refers, if that is possible."""
         if task.part in self.parts and is_packable(task) and not (task.holders or task.copies):
-            self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task)
-            self._count_packed(task, 1)
-            self._note_use(task)
+            self.write(task)
+
+    def write(self, task: Task) -> None:
+        """Pack a task that is known to allow it. Its holders and copies are forgotten."""
+        self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task)
+        self._count_packed(task, 1)
+        WORK.units += 1
 
     def _copy_of(self, index: int) -> Task:
-        page = self._pages[index >> PAGE_BITS]
-        task = page.read(index, self._spec_of(index, page.row(index & PAGE_MASK)[4]))
+        task = self._pages[index >> PAGE_BITS].read(index, self._specs)
         task.job = self.job
-        self._note_use(task)
+        WORK.units += 1
         return task
 
     def _unpack(self, page: Page, index: int) -> Task:
@@ -271,15 +299,6 @@ class TaskTable:
         self._count_packed(task, -1)
         return task
 
-    def _spec_of(self, index: int, part: int) -> TaskSpec:
-        if part == ITEMS_PART:
-            return self.fan_outs.spec(index)
-        if part not in self._readers:
-            if len(self._readers) >= READERS_MAX:
-                self._readers.clear()
-            self._readers[part] = PartRows(self.parts[part][2])
-        return self._readers[part].spec(index)
-
     def _count_packed(self, task: Task, sign: int) -> None:
         size_bytes = inline_bytes(task)
         self.packed_count += sign
@@ -288,15 +307,3 @@ class TaskTable:
             self.packed_unfinished += sign
         elif not task.is_released:
             self.packed_bytes += sign * size_bytes
-
-    def _note_use(self, task: Task) -> None:
-        """Count the work of packing or reading a task, and compress the page that has been unused longest."""
-        WORK.units += 1
-        if not task.is_final():
-            return
-        number = task.index >> PAGE_BITS
-        self._open[number] = self._open.pop(number, True)
-        if len(self._open) > OPEN_PAGES_MAX:
-            oldest = next(iter(self._open))
-            del self._open[oldest]
-            self._pages[oldest].compress()

@@ -302,13 +302,13 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     """
     if job.has_layers:  # its inputs are known only when it is ready
         return None
-    best: Task | None = None
-    for index in task.dependents:
-        if job.tasks.state_of(index) == WAITING and (best is None or job.tasks.rank_of(index) > best.rank):
-            best = best if job.is_held_back(index) or index in job.groups.by_task else job.tasks[index]
+    urgent = _most_urgent_dependent(job, task)
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
-    if best is None or best.waiting_count > job.counters.running or worker.why_unfit(best.spec.options):
+    if urgent < 0 or job.tasks.waiting_count_of(urgent) > job.counters.running:
+        return None
+    best = job.tasks[urgent]
+    if worker.why_unfit(best.spec.options):
         return None
     if len(best.spec.inputs) > job.slice_tasks or (
         job.groups.by_task and needs_slices(job, best, worker.node)
@@ -320,13 +320,33 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
         return None
     if best.spec.function >= 0 and not _is_coming(job.tasks[best.spec.function], worker):
         return None
-    inputs = best.spec.inputs
-    for position in range(0, len(inputs), 2):
-        if not _is_coming(job.tasks[inputs[position]], worker):
-            return None
+    if not _are_coming(job, best.spec.inputs[::2], worker):
+        return None
     if missing_bytes(job, best, worker.node) > AHEAD_MOVE_S * config.bandwidth_bytes_s:
         return None
     return best
+
+
+def _most_urgent_dependent(job: Job, task: Task) -> int:
+    """Return the waiting dependent with the highest rank, -1 for none; nothing is unpacked."""
+    urgent = -1
+    for index in task.dependents:
+        if job.tasks.state_of(index) != WAITING or job.is_held_back(index) or index in job.groups.by_task:
+            continue
+        if urgent < 0 or job.tasks.rank_of(index) > job.tasks.rank_of(urgent):
+            urgent = index
+    return urgent
+
+
+def _are_coming(job: Job, sources: list[int], worker: Worker) -> bool:
+    # The last ones are given out last. Finished ones may be packed, so they are looked at only in the end.
+    for index in reversed(sources):
+        if job.tasks.state_of(index) < ASSIGNED:
+            return False
+    for index in sources:
+        if not _is_coming(job.tasks[index], worker):
+            return False
+    return True
 
 
 def _is_coming(source: Task, worker: Worker) -> bool:

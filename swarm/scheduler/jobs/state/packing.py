@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from swarm.scheduler.jobs.task_specs import ITEMS_PART
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.jobs.task_table import ITEMS_PART
 from swarm.wire.job_part import JobPart
 
 UNPACKED_BYTES_MAX: Final = 16 * 1024 * 1024

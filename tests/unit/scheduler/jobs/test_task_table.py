@@ -1,17 +1,21 @@
 """Packed tasks: the scheduler does the same with them, and they stay packed while they only wait."""
 
 import random
+from array import array
 from dataclasses import replace
 
 import msgpack
 import pytest
 from msgpack import unpackb
 
-from swarm.scheduler.jobs.task_pages import EDGES_MAX, Page, is_packable
+from swarm.scheduler.jobs.task_pages import EDGES_MAX, is_packable
+from swarm.scheduler.jobs.task_specs import SMALL_PART_TASKS, SMALL_READERS_MAX
 from swarm.scheduler.jobs.task_states import CANCELLED, Task
 from swarm.scheduler.jobs.task_table import ANY, TaskTable
 from swarm.wire.job_part import Hints, PartRows, TaskOptions, TaskSpec, job_part_untrusted
 from swarm.wire.messages import JOB_RELEASE, KIND_PROGRAM, RELEASE_OBJECTS
+from tests.bench.graph_order import SHAPES as EDGES
+from tests.bench.graph_order import Leader, packed_bytes, parts_of
 from tests.unit.scheduler.scheduler_builder import JOB, ONE, call, data, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, new_leader
 
@@ -113,24 +117,70 @@ def test_a_new_leader_packs_what_it_reads_from_the_record():
     assert env.job().tasks.packed_count >= 290
 
 
-def test_a_finished_task_is_the_same_after_packing_and_compression():
+def test_a_finished_task_is_the_same_after_packing():
     env = leader_of([task(name="t", kept=True, options=TaskOptions(retries=1)), task(0), task()], 1000, 100)
     first = env.take_given()[0]
     env.fail(first)
     env.wait(1.0)
     env.done(next(one for one in env.take_given() if one.order.task == 0))
-    before, page = env.task(0), Page()
+    before, table = env.task(0), env.job().tasks
     assert is_packable(before)
-    page.place(0, before)
     before.holders = {}
-    page.write(0, before)
-    page.compress()
-    after = page.read(0, before.spec)
-    after.job = JOB  # the table's part
+    before.urgency, before.why_node, before.why_s, before.why_bytes = 2.5, ONE, 0.5, 7
+    table.pack(before)
+    after = table[0]
+    assert after is not before
     names = [name for name in dir(before) if name[0] != "_" and not callable(getattr(before, name))]
     names.remove("copy_count")  # a page keeps no copies
     assert len(names) > 40
     assert {name: getattr(after, name) for name in names} == {name: getattr(before, name) for name in names}
+
+
+def test_rows_that_grow_and_shrink_keep_their_tasks_and_leave_little_unused():
+    table = leader_of([task() for _ in range(300)], 0, 300).job().tasks
+    indexes = [index for index in range(300) if table.is_packed(index)]
+    size = packed_bytes(table)
+    rng = random.Random(0)
+    dependents = {index: [] for index in indexes}
+    for index in rng.choices(indexes, k=3000):
+        mark = table.mark()
+        unpacked = table[index]
+        assert list(unpacked.dependents) == dependents[index]
+        dependents[index] = rng.sample(range(300), rng.randrange(9))
+        unpacked.dependents[:] = array("I", dependents[index])
+        table.repack(mark)
+    assert table.packed_count == len(indexes) > 250
+    assert packed_bytes(table) < size + 40 * len(indexes)
+
+
+@pytest.mark.parametrize("shape", ["strided", "random"])
+def test_a_task_is_decoded_only_a_few_times_wherever_its_edges_lead(shape, monkeypatch):
+    """A task and its spec have about 100 bytes, and the tasks of a page 20,000."""
+    count = 10_000
+    parts = parts_of(EDGES[shape](count), 500)
+    leader = Leader(cores=1.0, unpacked_tasks_max=100)
+    sizes = []
+
+    def counting(data, **more):
+        sizes.append(len(data))
+        return unpackb(data, **more)
+
+    monkeypatch.setattr(msgpack, "unpackb", counting)
+    leader.run(parts)
+    assert sum(sizes) / count < 700
+    assert packed_bytes(leader.job().tasks) / count < 140
+
+
+def test_a_part_is_not_read_again_however_many_there_are(monkeypatch):
+    count = (SMALL_READERS_MAX + 10) * SMALL_PART_TASKS
+    leader = Leader(unpacked_tasks_max=0)
+    leader.run(parts_of([[] for _ in range(count - 1)], SMALL_PART_TASKS))
+    table = leader.job().tasks
+    firsts = range(1, count, SMALL_PART_TASKS)
+    names = [one.spec.name for one in table.read(list(firsts))]
+    assert all(map(table.is_packed, firsts))
+    monkeypatch.setattr(msgpack, "Unpacker", None)  # which finds the rows of a part
+    assert [one.spec.name for one in table.read(list(firsts))] == names
 
 
 def test_nodes_drop_the_inline_outputs_of_packed_tasks_and_get_them_again_with_an_order():

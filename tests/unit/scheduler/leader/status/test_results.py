@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarm.scheduler.jobs.task_pages import _outcome_of, _restore_outcome
+from swarm.scheduler.jobs.task_pages import NodeNumbers, _outcome_of, _restore_outcome
 from swarm.scheduler.leader.answers.resubmit import with_data
 from swarm.scheduler.leader.status.paging import Cursor
 from swarm.scheduler.leader.status.results import captured_stdout, results_of
@@ -42,7 +42,8 @@ def test_unstarted_programs_stay_with_a_result_wherever_it_is_kept():
     lacking = with_outputs(clean, [Output(*first.fields(), ("jq",)), *others])
     build.finish(0)
     build.accept(1, completion_untrusted(without_data(lacking).to_wire()))
-    _restore_outcome(build.task(1), _outcome_of(build.task(1)))
+    numbers = NodeNumbers()
+    _restore_outcome(build.task(1), _outcome_of(build.task(1), numbers), numbers)
     assert results_of(build.job, Cursor())["unstarted"] == [[1, "jq"]]
     assert with_data(build.task(1).outputs[0], 0, [clean]).unstarted == ("jq",)
     assert with_data(first.bare(), 0, [lacking]).unstarted == ()
