@@ -229,6 +229,8 @@ PRIVATE = {
     ("orders.py", "_input_untrusted"): "assignment",
     ("external_frames.py", "_frame_untrusted"): "own-frames",
     ("service_finder.py", "_match_untrusted"): "service-answer",
+    ("records.py", "_dependencies_untrusted"): "task-record",
+    ("records.py", "_files_untrusted"): "task-record",
 }
 """The row that reaches each private decoder."""
 
