@@ -44,6 +44,7 @@ from swarm.wire.messages import (
 from swarm.wire.slices import slices_untrusted
 
 if TYPE_CHECKING:
+    from swarm.serialization.caching.repeated_values import RepeatedValues
     from swarm.serialization.caching.witness import Witness
 
 PROTOCOL: Final = 5
@@ -263,12 +264,16 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
 
 
 def stable_digest(
-    value: object, input_of: InputOf, by_use: bool = False, named: dict[str, object] | None = None
+    value: object,
+    input_of: InputOf,
+    by_use: bool = False,
+    named: dict[str, object] | None = None,
+    repeated: RepeatedValues | None = None,
 ) -> bytes:
     """Return a digest of a value that is equal in any Python, folder and hash seed; b"" if it has none.
 
     It covers what would travel with the value. A reference counts by what `input_of` returns for it. For
-    `by_use` and `named`, see `Fingerprints`.
+    the other arguments, see `Fingerprints`.
     """
     from swarm.serialization.caching.stable_digests import WITH_MODULES, Fingerprints  # slow
 
@@ -281,9 +286,10 @@ def stable_digest(
 
     root = "".join(_own_folder).rstrip("/")
     try:
-        return Fingerprints(root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named).of(
-            value
+        fingerprints = Fingerprints(
+            root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named, repeated=repeated
         )
+        return fingerprints.of(value)
     except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
         return b""
 

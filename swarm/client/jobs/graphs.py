@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.building.fan_outs import GraphFanOuts
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.graph_plans import GraphPlan
+    from swarm.client.specs.pickling.shared_arguments import SharedArguments
 
 PRIORITY_MAX: Final = 1_000_000_000
 
@@ -172,8 +173,9 @@ def add_graph(
         _forbid_shared_state(job, plan)
     batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
-    with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(plan.graph) as works:
-        each = _built(plan, options, works, steps is not None)
+    bunch = job.engine.bunch() if job.engine else contextlib.nullcontext()
+    with bunch, builder.snapshots.sharing_arguments(), _works_of(plan.graph) as works:
+        each = _built(plan, options, works, builder.snapshots.shared(), steps is not None)
         pairs = steps.begin(plan, each, works) if steps else zip(plan.tasks, each, strict=True)
         fan_outs = _fan_outs_of(job, plan, steps)
         for graph_task, node_work in pairs:
@@ -255,7 +257,7 @@ def _linked(
             -1,
         )
     _tolerated_tasks(job, task)
-    used = nodes_used(work, works)
+    used = nodes_used(work, works, builder.snapshots.shared())
     with naming_task(task.key):
         waits = fan_outs.waits_of(task, used)
         if fan_outs.is_template(task):
@@ -328,19 +330,23 @@ def naming_task(key: Hashable) -> Iterator[None]:
 
 
 def _built(
-    plan: GraphPlan, options: NodeOptions, works: Mapping[Call | Program, Hashable], has_workspace: bool
+    plan: GraphPlan,
+    options: NodeOptions,
+    works: Mapping[Call | Program, Hashable],
+    shared: SharedArguments,
+    has_workspace: bool,
 ) -> Iterator[Call | Program]:
     signatures: dict[int, tuple[object, Parameters]] = {}
     for task in plan.tasks:
         attributes = task.attributes
         with naming_task(task.key):
-            if task.fans_out() and not has_workspace and (task.is_command() or attributes.get("for_files")):
+            if not has_workspace and task.fans_out() and (task.is_command() or attributes.get("for_files")):
                 raise GraphError("a step can fan out only in the workspace, which is turned off")
             if "allow_failure" in attributes:
                 say_once("allow_failure is ignored on a node; use add_edge(FIRST, NEXT, allow_failure=True)")
             if "task" in attributes:
                 built = _of_object(task, options)
-                placed = _placed_nodes(built, task, works)
+                placed = _placed_nodes(built, task, works, shared)
             else:
                 built = _of_keys(task, plan.folder, options.defaults)
                 placed = None
@@ -412,10 +418,13 @@ def _of_object(graph_task: GraphTask, options: NodeOptions) -> Call | Program:
 
 
 def _placed_nodes(
-    work: Call | Program, graph_task: GraphTask, works: Mapping[Call | Program, Hashable]
+    work: Call | Program,
+    graph_task: GraphTask,
+    works: Mapping[Call | Program, Hashable],
+    shared: SharedArguments,
 ) -> dict[Hashable, bool]:
     """Return `nodes_used`; raises GraphError if an edge is missing."""
-    placed = nodes_used(work, works)
+    placed = nodes_used(work, works, shared)
     known = {edge.source for edge in graph_task.edges}
     for node in placed:
         if node not in known:

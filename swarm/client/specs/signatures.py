@@ -32,7 +32,7 @@ def check_call(
     called, given = function, len(args)
     if isinstance(called, MethodType):
         called, given = called.__func__, given + 1
-    if not isinstance(called, FunctionType) or (not kwargs and _takes(called, given)):
+    if not isinstance(called, FunctionType) or _takes(called, given, kwargs):
         return
     check_signature(function, inspect.signature(function, follow_wrapped=False), args, kwargs, is_whole)
 
@@ -116,9 +116,16 @@ def check_signature(
         raise TypeError(f"{name}(): {error}") from None
 
 
-def _takes(function: FunctionType, given: int) -> bool:
-    """Return whether a function surely takes so many arguments by position; that costs next to nothing."""
+def _takes(function: FunctionType, given: int, kwargs: Mapping[str, object]) -> bool:
+    """Return whether a function surely takes so many arguments by position, and these; that costs little."""
     code = function.__code__
+    if kwargs:
+        if function.__dict__ or not code.co_posonlyargcount <= given <= code.co_argcount:
+            return False
+        first_default = code.co_argcount - len(function.__defaults__ or ())
+        names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+        keyword_only = set(names[code.co_argcount :]).difference(function.__kwdefaults__ or ())
+        return keyword_only.union(names[given:first_default]) <= kwargs.keys() <= set(names[given:])
     if code.co_kwonlyargcount > len(function.__kwdefaults__ or ()):
         return False
     if given > code.co_argcount:

@@ -82,8 +82,9 @@ class Steps:
         self._commands = {task.key for task in tasks if task.is_command()}
         if self._commands or not self._job.is_graph:
             built = list(built)
+            shared = self._builder.snapshots.shared()
             self._used = {
-                key for work in built for key, is_first in nodes_used(work, works).items() if is_first
+                key for work in built for key, is_first in nodes_used(work, works, shared).items() if is_first
             }
             edges = [edge for task in tasks for edge in task.edges]
             self._used |= {edge.source for edge in edges if edge.is_each and not edge.is_order_only}

@@ -30,6 +30,7 @@ from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.caching.bookkeeping import counted_members, counted_state
 from swarm.serialization.caching.function_syntax import syntax_of
+from swarm.serialization.caching.repeated_values import Encoding, RepeatedValues, Seen
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT
@@ -84,6 +85,7 @@ class Fingerprints:
         by_use: whether only that counts which a function can use: the attributes that it reads of a module,
             and its syntax instead of its text.
         named: under `by_use`, gets the program's functions, classes and variables, by what people call them.
+        repeated: remembers some values from one instance to the next.
     """
 
     def __init__(
@@ -94,11 +96,17 @@ class Fingerprints:
         across_edits: bool = False,
         by_use: bool = False,
         named: dict[str, object] | None = None,
+        repeated: RepeatedValues | None = None,
     ) -> None:
+        self._repeated = repeated
+        self._repeated_ids: Collection[int] = () if repeated is None else repeated.encodings
+        self._recalled: set[int] = set()  # the repeated values that were met
+        self._met_again: list[int] = []  # the objects that were named by their numbers since then
+        self._reduced_count = 0
         self._named = {} if named is None else named
         self._has_docstrings = not by_use or READABLE.get() != NO_PROSE
         self._by_syntax = by_use and READABLE.get() != AS_STORED
-        self._called: dict[int, Called] = {}
+        self._called: dict[int, Called] = {} if repeated is None else repeated.called
         self._by_use = by_use
         self._across_edits = across_edits
         LOCAL_MODULES.names()
@@ -107,7 +115,7 @@ class Fingerprints:
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         # Both keep their objects, so that no other gets the same id.
         self._large: dict[int, tuple[bytes, object]] = {}
-        self._seen: dict[int, tuple[int, object]] = {}
+        self._seen: Seen = {}
 
     @functools.cached_property
     def _pickler(self) -> ByValuePickler:
@@ -131,8 +139,12 @@ class Fingerprints:
         if kind in ATOMS and kind is not str and kind is not bytes:
             return marshal.dumps(item, 2)  # later versions of the format depend on reference counts
         address = id(item)  # each call is an audit event, and a submitted script has a hook for those
+        if address in self._repeated_ids and address not in self._recalled:
+            return self._encode_repeated(item)
         if kind not in ATOMS and kind is not tuple and kind is not frozenset:
             if address in self._seen:
+                if self._recalled:
+                    self._met_again.append(address)
                 return b"@%d" % self._seen[address][0]
             self._seen[address] = len(self._seen), item
         if address in self._large:
@@ -146,6 +158,37 @@ class Fingerprints:
         label, *parts = self._parts(item)
         data = b"#" + _digest(marshal.dumps([label, *[self._encode(one) for one in parts]], 2))
         return self._remember(item, data) if kind is self._array_type and not item.dtype.hasobject else data
+
+    def _encode_repeated(self, item: object) -> bytes:
+        assert self._repeated is not None, "it has the ids"
+        address = id(item)
+        self._recalled.add(address)
+        place = len(self._seen)
+        encoding = self._repeated.encodings[address].get(place)
+        if encoding is not None and encoding.fits(self._seen):
+            self._seen.update(encoding.own)
+            self._met_again += encoding.earlier
+        else:
+            reduced_count = self._reduced_count
+            encoding = self._record(item)
+            if self._reduced_count == reduced_count:  # what a reference stands for may change
+                self._repeated.keep(item, place, encoding)
+        for name, part in encoding.named.items():
+            if part is not None or name not in self._named:
+                self._named[name] = part
+        return encoding.data
+
+    def _record(self, item: object) -> Encoding:
+        place = len(self._seen)
+        met_count = len(self._met_again)
+        outer_named = self._named
+        named = self._named = {}
+        data = self._encode(item)
+        self._named = outer_named
+        own = dict(itertools.islice(self._seen.items(), place, None))
+        met = self._met_again[met_count:]
+        earlier = {at: self._seen[at] for at in met if at in self._seen and at not in own}
+        return Encoding(data, own, earlier, named)
 
     def _remember(self, item: object, data: bytes) -> bytes:
         self._large[id(item)] = data, item
@@ -201,7 +244,10 @@ class Fingerprints:
             return self._definition(item.function, is_called=True) if is_function else ("any", item.function)
         if (counted := counted_state(item)) is not None:
             return "state", type(item), counted
-        if (reduced := self._pickler.reducer_override(item)) is NotImplemented:
+        reduced = NotImplemented if self._reduce is None else self._reduce(item)
+        if reduced is not NotImplemented:  # so references need no pickler
+            self._reduced_count += 1
+        elif (reduced := self._pickler.reducer_override(item)) is NotImplemented:
             reduce = self._pickler.dispatch_table.get(type(item))
             reduced = reduce(item) if reduce else item.__reduce_ex__(5)
         if isinstance(reduced, str):

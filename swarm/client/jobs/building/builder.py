@@ -103,6 +103,7 @@ if TYPE_CHECKING:
 
 _FULL_LOOK_S: Final = 0.02
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
+_REFERENCES: Final = frozenset([Future, ResultOf, Call])
 _needed: Final[ContextVar[tuple[Call | Program, ...]]] = ContextVar("needed", default=())
 
 
@@ -336,16 +337,22 @@ class JobBuilder:
             return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
         if state is not self._state or function is not self.guard.last:
             self._follow_state(function, state)
+        values = (*args, *kwargs.values()) if kwargs else args
+        shared = self.snapshots.shared()
+        shared.note_call(values)
         call = (
             b""
             if self.keys is None
-            else self.keys.of_call(function, data, args, kwargs, outputs, *state.counted)
+            else self.keys.of_call(
+                function, data, args, kwargs, outputs, *state.counted, repeated=shared.digests
+            )
         )
-        plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
+        is_not_plain = not _REFERENCES.isdisjoint(map(type, values)) or shared.has_large(values)
+        plain = None if is_not_plain else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
         given: Sequence[object] = ()  # the inputs that are arguments
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
-            sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
+            sharing = self.snapshots.sharing(function, outputs, batch, values)
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             options = pinned_to_python(options, python) if python else options
             if (last := setup.last_call) is not None and last.given is options and last.function is data:
@@ -357,7 +364,7 @@ class JobBuilder:
             token = READS.set(reads)
             try:
                 inputs, payload, in_args, sharing = dump_arguments(
-                    self, args, kwargs, plain, sharing, found, self._repeats
+                    self, args, kwargs, plain, sharing, found, self._repeats, shared
                 )
             finally:
                 READS.reset(token)
@@ -371,7 +378,7 @@ class JobBuilder:
             payload += self._trailer(outputs, options) if outputs else b""
         followed = setup.followed(options, cast(Data, data), payload, inputs)
         if following and following.modules != modules:  # what they define now travels by name
-            (batch or {}).clear()
+            self.snapshots.forget(batch)
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
         self._follow_state(function, state, (args, kwargs) if may_have_generator(payload) else None)
         future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
@@ -411,7 +418,7 @@ class JobBuilder:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         outer, self.next.extend = self.next.extend, None
         try:
-            for inner in inner_tasks(task, self._is_at_hand):
+            for inner in inner_tasks(task, self._is_at_hand, self.snapshots.shared()):
                 batch = {} if batch is None else batch
                 _ = self._add_built(inner, (), batch)
             self.next.extend = extend

@@ -10,7 +10,6 @@ import inspect
 import itertools
 import math
 from collections.abc import Callable, Container, Hashable
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.client.jobs.building.nested_tasks import nodes_used
@@ -144,7 +143,7 @@ def _with_edges(call: Call, edges: dict[str | int, Edge], parameters: Parameters
                 f"but no positional argument is given for {parameters.name_at(len(args))!r}; add one"
             )
         kwargs[name] = result_of(edge.source)
-    return replace(call, args=tuple(args), kwargs=kwargs)
+    return Call(call.function, tuple(args), kwargs, call.options, call.name, call.outputs, call.chosen)
 
 
 def _lines_to_write(call: Call, node: Hashable, by_order: dict[int, Edge], parameters: Parameters) -> str:

@@ -7,19 +7,22 @@ from typing import Final
 
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.specs.groups import Group
+from swarm.client.specs.pickling.shared_arguments import NOT_SHARED, SharedArguments
 from swarm.client.specs.tasks import Call, OutputOf, Program, ResultOf
 from swarm.serialization.serialize import FileOf
 
 _LOOKED_INTO: Final = (list, tuple, Call, Program, OutputOf)
 
 
-def inner_tasks(task: Call | Program, is_at_hand: Callable[[FutureSource], bool]) -> list[Call | Program]:
+def inner_tasks(
+    task: Call | Program, is_at_hand: Callable[[FutureSource], bool], shared: SharedArguments = NOT_SHARED
+) -> list[Call | Program]:
     """Return tasks not yet submitted among the arguments of a task, each after its own (no recursion).
 
     Looks into lists and tuples; what lies deeper is found while pickling.
     """
     order: dict[int, Call | Program] = {}
-    stack: list[tuple[object, bool]] = [(item, False) for item in arguments_of(task)]
+    stack: list[tuple[object, bool]] = [(item, False) for item in shared.with_references(arguments_of(task))]
     seen: set[int] = {id(task)}
     while stack:
         item, is_expanded = stack.pop()
@@ -50,11 +53,13 @@ def arguments_of(task: Call | Program) -> list[object]:
     return [*task.args, *task.kwargs.values()]
 
 
-def nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
+def nodes_used(
+    work: Call | Program, works: Mapping[Call | Program, Hashable], shared: SharedArguments = NOT_SHARED
+) -> dict[Hashable, bool]:
     """Return the nodes whose results are among the arguments of a node's work; True for a first output."""
     found: dict[Hashable, bool] = {}
     seen: set[Call | Program] = set()
-    stack = arguments_of(work)
+    stack = shared.with_references(arguments_of(work))
     while stack:
         item = stack.pop()
         if isinstance(item, ResultOf):

@@ -38,6 +38,7 @@ from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import KEYS_MAX, TaskOptions
 
 if TYPE_CHECKING:
+    from swarm.serialization.caching.repeated_values import RepeatedValues
     from swarm.workspace.manifest import Manifest
 
 BROUGHT: Final = bytes(DIGEST_SIZE)
@@ -78,6 +79,7 @@ class TaskKeys:
         self._names_by_call: Final[dict[bytes, list[str]]] = {}
         self._names_by_key: Final[dict[bytes, list[str]]] = {}
         self._options: Final[dict[TaskOptions, bytes]] = {}
+        self._last_options: tuple[TaskOptions | None, bytes] = (None, b"")
         self._files: tuple[object, bytes] = (None, b"")
 
     @property
@@ -90,7 +92,13 @@ class TaskKeys:
         )
 
     def of_call(
-        self, function: object, pickled: Data, args: object, kwargs: dict[str, Any], *more: object
+        self,
+        function: object,
+        pickled: Data,
+        args: object,
+        kwargs: dict[str, Any],
+        *more: object,
+        repeated: RepeatedValues | None = None,
     ) -> bytes:
         """Return the digest of a function, its arguments and some settings; b"" if they have none."""
         is_called = self._is_graph and READABLE.get() != AS_STORED
@@ -100,15 +108,15 @@ class TaskKeys:
             self._functions[pickled.key] = (digest or pickled.key + self._of_modules, names)
         of_function, names = self._functions[pickled.key]
         # Without a dictionary, most calls are only tuples of atoms, which are digested in one step.
-        digest, others = self._digest((args, tuple(kwargs.items()) if is_called else kwargs, *more))
+        digest, others = self._digest((args, tuple(kwargs.items()) if is_called else kwargs, *more), repeated)
         if digest:
             self._names_by_call[of_function + digest] = [*names, *others] if others else names
         return of_function + digest if digest else b""
 
-    def _digest(self, value: object) -> tuple[bytes, list[str]]:
+    def _digest(self, value: object, repeated: RepeatedValues | None = None) -> tuple[bytes, list[str]]:
         """Return the digest of a value, and the names of its `parts`."""
         named: dict[str, object] = {}
-        digest = stable_digest(value, self._of_reference, self._is_graph, named)
+        digest = stable_digest(value, self._of_reference, self._is_graph, named, repeated)
         for name, part in named.items() if self._is_graph else ():
             if name not in self.parts and len(self.parts) < _PARTS_MAX:
                 self.parts[name] = digest_by_name(part)[:_PART_SIZE]
@@ -202,6 +210,8 @@ class TaskKeys:
         return b"%b%d" % (key[:LABEL_SIZE] if self._is_graph else key, source[1])
 
     def _of_options(self, options: TaskOptions, has_own_workspace: bool) -> bytes:
+        if options is self._last_options[0]:  # hashing them costs as much as the rest of a key
+            return self._last_options[1]
         if options not in self._options:
             given = described(options.environment)
             has_functions = self._is_graph and STEP_VARIABLE not in given.variables
@@ -212,4 +222,5 @@ class TaskKeys:
             python = options.python_need()
             stable = changed(options, environment=environment, python=python, level=1, signer="")
             self._options[options] = digest_of(pack(stable.to_wire()))
-        return self._options[options]
+        self._last_options = (options, self._options[options])
+        return self._last_options[1]

@@ -6,13 +6,14 @@ import contextlib
 import functools
 import pickle
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.client.specs.parts import Data
 from swarm.client.specs.pickling.capture import NO_STATE, Captured, capture
+from swarm.client.specs.pickling.shared_arguments import NOT_SHARED, SharedArguments
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Preset, numbered
 from swarm.core.errors import SerializationError
@@ -23,10 +24,12 @@ from swarm.serialization.serialize import (
     ALL_PARTS,
     PROTOCOL,
     ReferenceInside,
+    dump_call,
     dump_function,
     function_fingerprint,
     function_name,
     function_witness,
+    no_input,
     with_folder,
     with_state,
 )
@@ -114,14 +117,24 @@ class Definitions:
             self.parts.append(item)
         return self._ids.get(id(item))
 
-    def with_function(self, arguments: object) -> Sharing | None:
+    def inside(self, value: object) -> list[object]:
+        """Return what would be collected from one argument, which holds no reference."""
+
+        def search() -> list[object]:
+            found = Definitions(self._snapshots, self._function, self._outputs, self._data)
+            dump_call((value,), {}, no_input, found.part_of)
+            return found.parts
+
+        return self._snapshots.shared().once(value, self._data, search)
+
+    def with_function(self, arguments: Sequence[object]) -> Sharing | None:
         """Return the function with what was collected, None if that is nothing or has to stay in the call.
 
         It has to if it captures a future, cannot be pickled, or has an object in common with the arguments.
         """
         if not self.parts:
             return None
-        from swarm.serialization.shared_parts import WithParts, candidates_of, objects_in  # need cloudpickle
+        from swarm.serialization.shared_parts import WithParts, candidates_of  # need cloudpickle
 
         candidates = candidates_of(tuple(self.parts))
         # A bound method among the arguments finds its function in its class again.
@@ -129,7 +142,7 @@ class Definitions:
             key for key, item in candidates.items() if type(item) is not FunctionType or _is_closure(item)
         }
         inner -= self._ids.keys()
-        if inner and not inner.isdisjoint(objects_in(arguments)):
+        if inner and self._snapshots.shared().hold_any(arguments, inner):
             return None
         whole = WithParts(_labelled(self._function, self._outputs), self.parts)
         try:
@@ -189,6 +202,32 @@ class Snapshots:
         self._forbidden: dict[int, tuple[dict[Variable, str], dict[Variable, str]]] = {}  # by `_code_id`
         self._restricted: dict[tuple[int, Captured], Captured] = {}
         self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
+        self._shared: dict[SentModules | None, SharedArguments] | None = None
+
+    @contextlib.contextmanager
+    def sharing_arguments(self) -> Iterator[None]:
+        """Remember the arguments of the calls inside the block, between which no user's code may run."""
+        self._shared = {}
+        try:
+            yield
+        finally:
+            self._shared = None
+
+    def shared(self) -> SharedArguments:
+        """Return what is remembered for the next call."""
+        if self._shared is None:
+            return NOT_SHARED
+        sent = SENT.get()
+        if sent not in self._shared:
+            self._shared[sent] = SharedArguments(is_on=True)
+        return self._shared[sent]
+
+    def forget(self, batch: Batch | None) -> None:
+        """Have the functions of a batch and the shared arguments pickled anew."""
+        if batch:
+            batch.clear()
+        if self._shared:
+            self._shared.clear()
 
     def take(self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None) -> Snapshot:
         """Return a function as it is now, or as it was when the batch first met it.
@@ -207,14 +246,18 @@ class Snapshots:
         return batch[key].snapshot
 
     def sharing(
-        self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None, arguments: object
+        self,
+        function: Callable[..., Any],
+        outputs: tuple[str, ...],
+        batch: Batch | None,
+        arguments: Sequence[object],
     ) -> Sharing | None:
         """Return a function that was just taken with its parts, None if none of them is in the arguments."""
-        from swarm.serialization.shared_parts import candidates_of, objects_in, with_parts  # need cloudpickle
+        from swarm.serialization.shared_parts import candidates_of, with_parts  # need cloudpickle
 
         taken = _Taken(function, Snapshot(None, "")) if batch is None else batch[id(function), outputs]
         candidates = taken.candidates = taken.candidates or candidates_of(function)
-        if not candidates or candidates.keys().isdisjoint(objects_in(arguments)):
+        if not candidates or not self.shared().hold_any(arguments, candidates.keys()):
             return None
         if taken.sharing is None or isinstance(batch, LazyBatch):
             whole, ids = with_parts(_labelled(function, outputs), candidates)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Callable
 from typing import Any
 
@@ -92,3 +93,25 @@ def test_calls_that_do_not_fit_add_nothing() -> None:
         with pytest.raises(TypeError, match=r"plain\(\): missing a required argument: 'a'"):
             call(job, function)
     assert job.builder.task_count() == 0
+
+
+def mixed(a: int, /, b: int, c: int = 0, *, d: int, e: int = 0) -> None:
+    pass
+
+
+@pytest.mark.parametrize("function", [plain, keyword, anything, mixed, Thing().method])
+def test_exactly_the_calls_with_keywords_that_python_refuses_are_refused(
+    function: Callable[..., Any],
+) -> None:
+    def is_refused(act: Callable[[], object]) -> bool:
+        try:
+            act()
+        except TypeError:
+            return True
+        return False
+
+    for count, chosen in itertools.product(range(5), itertools.product([False, True], repeat=6)):
+        args = (1,) * count
+        kwargs = dict.fromkeys(itertools.compress(["a", "b", "c", "d", "e", "self"], chosen), 1)
+        expected = is_refused(functools.partial(function, *args, **kwargs))
+        assert is_refused(functools.partial(check_call, function, args, kwargs)) == expected, (args, kwargs)
