@@ -9,6 +9,7 @@ import os
 import signal
 import stat
 import subprocess
+import sys
 from pathlib import Path
 from typing import final
 
@@ -66,9 +67,9 @@ class OpenFiles:
 
 def _is_lease_refused(path: str) -> bool | None:
     """Linux grants a read lease only if nobody writes. Return None where it does not tell."""
-    import fcntl  # Windows lacks it
+    if sys.platform in ("linux", "android"):
+        import fcntl  # Windows lacks it
 
-    if hasattr(fcntl, "F_SETSIG"):
         try:
             with reading(path, os.O_NONBLOCK) as file:
                 # A writer that comes meanwhile causes a signal, and the default one would end this process.

@@ -53,9 +53,9 @@ def moved_folders(moves: Mapping[str, str]) -> dict[str, str]:
     for new_name, old_name in moves.items():
         old, new, is_alike = old_name, new_name, True
         while "/" in old:
-            is_alike &= posixpath.basename(old) == posixpath.basename(new)
             old, new = posixpath.dirname(old), posixpath.dirname(new)
             goals[old].add(new if is_alike else "")
+            is_alike &= posixpath.basename(old) == posixpath.basename(new)
     return {old: goal for old, (goal, *others) in goals.items() if goal not in ("", old) and not others}
 
 

@@ -11,7 +11,7 @@ import pytest
 from tests.netns.household import needs_household
 from tests.netns.household_cache import LIBRARIES, REPOSITORY
 from tests.netns.unlike_household import UnlikeHousehold
-from tests.saving.operations import state
+from tests.saving.operations import differences, state
 
 pytestmark = [*needs_household(), pytest.mark.gate]
 
@@ -145,5 +145,6 @@ def test_a_script_that_reorganises_photos_leaves_the_files_of_its_local_run(unli
         moved = [path for path in unlike.work.rglob("*") if path.suffix == ".jpg" or path.name == ".DS_Store"]
         origins = {path: (by_inode.get(path.stat().st_ino), path.stat().st_mtime) for path in moved}
         outcomes.append((state(unlike.work), origins))
-    assert outcomes[1] == outcomes[0]
-    assert len(outcomes[0][1]) == 9
+    (local, local_origins), (saved, origins) = outcomes
+    assert not differences(local, saved)
+    assert (origins, len(origins)) == (local_origins, 9)

@@ -101,8 +101,9 @@ def show_end(
             job.state = "failed"
         delivery.deliver(opened, tasks)
     except (SwarmError, TimeoutError, KeyboardInterrupt):
-        command = f"swarm results {name}" if destination_of(name) else f"swarm results {name} --save DIR"
-        complain(f"job {name} has ended and keeps its results; `{command}` saves them")
+        cure = f"`swarm results {name} --save DIR` saves them"
+        cure += "; without --save they go where they were meant to" if destination_of(name) else ""
+        complain(f"job {name} has ended and keeps its results; {cure}")
         raise
     delivery.report_fetched(opened, tasks)
     note_saved(name, delivery)

@@ -121,8 +121,8 @@ def test_a_database_stays_together_with_its_side_files(user, task_closes):
 
 def test_a_moved_folder_takes_along_what_no_task_sees():
     write_mapping({"old/a": "1", "old/.DS_Store": "2", "old/.git/HEAD": "3"}, Path())
-    save({"new/a": "1"}, {"old": given("old", DELETED), "old/a": given("old/a", DELETED)})
-    assert texts() == {"new/a": "1", "new/.DS_Store": "2", "new/.git/HEAD": "3"}
+    save({"new/b": "1"}, {"old": given("old", DELETED), "old/a": given("old/a", DELETED)})
+    assert texts() == {"new/b": "1", "new/.DS_Store": "2", "new/.git/HEAD": "3"}
     assert not Path("old").exists()
 
 
