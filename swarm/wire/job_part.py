@@ -31,7 +31,7 @@ Task i of the list has index ``first_task + i`` in the job.
 from __future__ import annotations
 
 from array import array
-from typing import Final, TypeAlias, cast, final
+from typing import Any, Final, TypeAlias, cast, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import INDEX_MAX
@@ -87,6 +87,8 @@ RECORD: Final = "record"
 """In a program's payload: its last output says what it has used (`swarm.workspace.steps.records`).
 It is the last key, so a leader need not decode the payload."""
 _RECORD_ENDING: Final = pack({RECORD: True})[1:]
+_PLAIN_FIELDS: Final = 8
+"""Of a task without hints or a signature."""
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 
@@ -432,11 +434,16 @@ class PartRows:
 
     def spec(self, index: int) -> TaskSpec:
         """Return the task of the part that has this index in its job."""
-        row = cast("list[object]", self._item(self._starts, index - self._first_task))
-        name, row[1] = self._item(self._name_starts, cast("int", row[1])), 0
-        return _task_untrusted(row, index, [cast("str", name)], self._options)
+        row = self._item(self._starts, index - self._first_task)
+        name: str = self._item(self._name_starts, row[1])
+        if len(row) == _PLAIN_FIELDS and row[0] != KIND_FOREIGN:  # checking it again takes most of the time
+            kind, _, function, payload, inputs, output_count, option, is_kept = row
+            options = self._options[option]
+            return TaskSpec(kind, name, function - 1, payload, inputs, output_count, options, is_kept)
+        row[1] = 0
+        return _task_untrusted(row, index, [name], self._options)
 
-    def _item(self, starts: array[int], position: int) -> object:
+    def _item(self, starts: array[int], position: int) -> Any:
         return unpack_untrusted(self._blob[starts[position] : starts[position + 1]])
 
 

@@ -271,7 +271,7 @@ class TaskTable:
             oldest, self.finished = self.finished[:count], self.finished[count:]
             for index in dict.fromkeys(oldest):
                 task = self._pages[index >> PAGE_BITS].tasks[index & PAGE_MASK]
-                if task is not None and (task.is_final() or task.state == WAITING):
+                if task is not None and (task.state >= DONE or task.state == WAITING):
                     tasks.append(task)
         return [task for task in tasks if task.part in self.parts and is_packable(task)]
 
@@ -303,7 +303,7 @@ class TaskTable:
         size_bytes = inline_bytes(task)
         self.packed_count += sign
         self.packed_payload_bytes += sign * (len(task.spec.payload) + size_bytes)
-        if not task.is_final():
+        if task.state < DONE:
             self.packed_unfinished += sign
         elif not task.is_released:
             self.packed_bytes += sign * size_bytes
