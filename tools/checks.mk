@@ -54,6 +54,10 @@ static: lint types contracts docs  ## every check that runs no test
 changed-part:  ## one PART of the tests of `changed`
 	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (cpython or bench or soak)") || [[ $$? == 5 ]]
 
+costs: $(PURE)/.dev $(PURE)/.swarm  ## record what fixed workloads cost; a test fails if a count rises by 5%
+	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests $(RUN)
+	cd $(RUN) && $(PURE_BIN)/python -m tests.costs.counts $(ROOT)/tests/costs/counts.json
+
 durations:  ## record how long each test file took in the last runs; the lanes are balanced by it
 	$(PYTHON) tests/lanes.py $(WORK)/run
 
