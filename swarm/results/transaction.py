@@ -121,6 +121,7 @@ class Transaction:
                 self._done.append(action)
         if error is not None and has_displaced:
             self._rescue()
+        self._sync()  # first, since a moved file with a new time no longer matches its removal
         self._set_attributes()
         self._sync()
         self._record(is_whole=error is None)
@@ -286,6 +287,7 @@ class Transaction:
             with contextlib.suppress(OSError):  # FAT has no modes
                 if mode:
                     os.chmod(action.place, mode)
+                    self._unsynced.add(action.place)
             with contextlib.suppress(OSError, OverflowError):  # a time that this disk cannot store
                 if action.mtime_ns:
                     os.utime(action.place, ns=(action.mtime_ns, action.mtime_ns))
