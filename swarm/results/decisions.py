@@ -277,9 +277,8 @@ class Decisions:
                 if below := self._folder.present(inner):
                     self._displace(change, inner, below)
                     self._folder.decide(inner, Kind.REMOVAL)
-        elif self._source.doubt and present.path == place and change.name not in self._moved:
-            if not self._has_content(place, change):
-                self._keep(place, self._source.doubt)
+        elif self._source.doubt and present.path == place and not self._has_content(place, change):
+            self._keep(place, self._source.doubt)  # also a moved one, which may only look like another
 
     def _keep(self, place: str, doubt: Doubt) -> None:
         """Give a file that a doubtful task displaces another name."""

@@ -173,10 +173,12 @@ def test_a_moved_file_keeps_its_other_names_and_is_copied_where_links_are_imposs
 
 
 def test_the_files_that_a_doubtful_task_displaces_are_kept():
-    write_mapping({"a": "1", "b": "2", "c": "3"}, Path())
+    write_mapping(files := {"a": "1", "b": "2", "c": "3"}, Path())
     originals = {"a": given("a"), "b": given("b", DELETED), "c": given("c", DELETED)}
     save({"a": "", "d": "3"}, originals, doubt=Doubt("has failed", Path(), "job"))
-    assert texts() == {"a": "", "d": "3", "swarm-job/originals/a": "1", "swarm-job/originals/b": "2"}
+    assert texts() == {"a": "", "d": "3"} | {
+        f"swarm-job/originals/{name}": text for name, text in files.items()
+    }
 
 
 @pytest.mark.parametrize("seed", range(4))
