@@ -169,7 +169,7 @@ def test_an_editable_install_finds_its_version(house):
 
 
 def test_dask_gets_what_it_needs_only_on_an_older_python(house):
-    house.write("job.py", "import dask.array\nprint(dask.array.ones(6, chunks=2).sum().compute())")
+    house.write("job.py", "import dask\nprint(dask.delayed(sum)([1.0] * 6).compute())")  # NumPy needs 3.12
     assert house.sh("swarm submit --tag node=n0 job.py", seconds=600)[0] == "6.0\n"
 
 
