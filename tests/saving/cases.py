@@ -44,14 +44,15 @@ def check_edits(kind, seed):
     with prepared(kind, seed) as (save, start, local, scratch):
         inodes = {value: os.lstat(name).st_ino for name, value in start.items() if isinstance(value, tuple)}
         kinds.wait_for_a_later_time(scratch)
-        perform(draw_operations(rng, OF_USERS, 0 if kind is kinds.inner_graph else rng.choice([0, 1, 2, 4])))
+        edits = draw_operations(rng, OF_USERS, 0 if kind is kinds.inner_graph else rng.choice([0, 1, 2, 4]))
+        perform(edits)
         edited = state(Path())
         if save() == "refused":
-            assert edited != start, "it is refused without a cause"
+            assert edits, "it is refused without a cause"
             assert state(Path()) == edited
             return
-        check_outcome(start, local, edited, saved := state(Path()))
-        if edited == start and kind not in (kinds.inner_graph, kinds.adapter):
+        check_outcome(start, local, edited, saved := state(Path()), edits)
+        if not edits and kind not in (kinds.inner_graph, kinds.adapter):
             _check_renames(start, saved, inodes)
         if kind in kinds.RESUMABLE:
             for path in Path().iterdir():
@@ -65,7 +66,7 @@ def check_edits(kind, seed):
 def _check_renames(start, saved, inodes):
     before, after = Counter(texts(start)), Counter(texts(saved))
     for name, value in saved.items():
-        if value in inodes and before[value[0]] == after[value[0]] == 1 and name not in start:
+        if value in inodes and value[0] and before[value[0]] == after[value[0]] == 1 and name not in start:
             assert value[0].startswith("append") or os.lstat(name).st_ino == inodes[value], (
                 f"{name!r} is a copy"
             )

@@ -99,7 +99,7 @@ def check_on_node(laptop, kind, seed):
             laptop.run("python", "--remote", "pool.py")
         else:
             _run_here(kind, steps, edit)
-    check_outcome(start, local, edited, state(Path()))
+    check_outcome(start, local, edited, state(Path()), edits)
 
 
 def _run_detached(laptop, words, edit, saving_command):

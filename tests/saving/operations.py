@@ -172,9 +172,10 @@ def differences(one, other):
     return {name for name in {*one, *other} if one.get(name, 0) != other.get(name, 0)}
 
 
-def check_outcome(start, local, edited, saved):
+def check_outcome(start, local, edited, saved, edits):
     """Compare the folder as given, after a local run, after the user's edits, and after the save."""
-    touched = differences(start, edited)
+    links = {name for kind, name, _, _ in edits if kind in ("link", "relink")}  # one may equal an old one
+    touched = differences(start, edited) | links
     for name in touched & edited.keys():  # what the user has made stays, and may get a task's rows
         mine, now = edited[name], saved.get(name, "gone")
         has_grown = isinstance(mine, tuple) and isinstance(now, tuple) and now[0].startswith(mine[0])
