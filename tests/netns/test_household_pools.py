@@ -15,7 +15,7 @@ from tests.netns.pool_programs import EFFECTS, PACKAGES, PHOTOS, PROGRAMS
 
 pytestmark = needs_household()
 
-TOOLS = ("black", "isort", "pylint", "pytest-xdist")
+TOOLS = ("black", "isort", "pytest-xdist")
 
 
 def outcome(house, output, folder):
@@ -34,6 +34,24 @@ def compare(house, words, folder="out", left_out=0):
     assert "% of the work" in errors
     assert "on this computer" not in errors
     assert errors.count("does not run on") <= left_out
+
+
+def compare_tool(own, command):
+    outcomes = []
+    for start in ("python -m", "swarm python --remote"):
+        own.write("code/.git/HEAD", "ref: refs/heads/main\n")
+        files = [own.write(f"code/m{n}.py", f"import sys, argparse\nx=argparse.no{n}\n") for n in range(8)]
+        output, errors = own.sh(f"cd code; {start} {command}")
+        outcomes.append([output, *map(Path.read_text, files)])
+    assert outcomes[0] == outcomes[1]
+    assert "% of the work" in errors, errors
+
+
+def test_pylint_gives_the_local_answer_from_the_boards():
+    # Its workers need dill, which does not run on Python 3.15.
+    with Household("--cores", "1", laptop="3.14", pythons=("3.11", "3.13"), packages=["pylint"]) as own:
+        own.start()
+        compare_tool(own, "pylint -E -j2 --exit-zero m*.py")
 
 
 class TestEverydayPrograms:
@@ -57,20 +75,9 @@ class TestEverydayPrograms:
             own.write(f"library/{name}.py", source)
         compare(own, "-m compileall -j0 library", "library/__pycache__", left_out=2)  # other Pythons
 
-    @pytest.mark.parametrize(
-        "command", ["black -q --no-cache -W2 .", "isort -q -j2 .", "pylint -E -j2 --exit-zero m*.py"]
-    )
+    @pytest.mark.parametrize("command", ["black -q --no-cache -W2 .", "isort -q -j2 ."])
     def test_a_console_script_gives_the_local_answer_from_the_boards(self, own, command):
-        outcomes = []
-        for start in ("python -m", "swarm python --remote"):
-            own.write("code/.git/HEAD", "ref: refs/heads/main\n")
-            files = [
-                own.write(f"code/m{n}.py", f"import sys, argparse\nx=argparse.no{n}\n") for n in range(8)
-            ]
-            output, errors = own.sh(f"cd code; {start} {command}")
-            outcomes.append([output, *map(Path.read_text, files)])
-        assert outcomes[0] == outcomes[1]
-        assert "% of the work" in errors, errors
+        compare_tool(own, command)
         assert "on this computer" not in errors, errors
         assert errors.count("does not run on") == errors.count("swarm upgrade --python 3.15"), errors
 

@@ -34,7 +34,7 @@ SWEEP = """
         return Result(score, trial.seed, os.urandom(6).hex())
 
     def note(result):  # for the test: what this board has got, and a halt where the next fault is due
-        if os.path.exists(halt := sys.argv[1].format(home=sys.prefix.partition("/.local")[0])):
+        if os.path.exists(halt := sys.argv[1].format(home=re.split("/.local|/n./env", sys.prefix)[0])):
             with open(halt + ".log", "a") as file:
                 print(result.seed, result.token, file=file)
             while Path(halt).read_text() == str(result.seed):

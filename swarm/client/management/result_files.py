@@ -7,6 +7,7 @@ import errno
 import functools
 import hashlib
 import io
+import os
 import pickle
 import re
 import stat
@@ -103,7 +104,10 @@ class ResultFolder:
         return Saver(self.root, self._say, SaveRules(Place.RESULTS))
 
     def _staged(self, results: list[Result], staged: Staged) -> Source:
-        folder = self.folder_of(results[0].order, results[0].name).name
+        path = self.folder_of(results[0].order, results[0].name)
+        if path.is_file():  # such as the input of a map, after which its task is named
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(path))
+        folder = path.name
         for result in sorted(results, key=lambda one: one.role == STDOUT):
             if result.role in (STDOUT, CREATED) and not result.size:
                 continue
