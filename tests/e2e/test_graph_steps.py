@@ -555,7 +555,8 @@ def test_a_node_fetches_only_the_files_that_its_steps_open(tmp_path, trouble):
         home = f"--home={reader.home.root}"
         job = run("submit", "--workspace", "--detach", "--json", home, "flow.json")["job"]
         wait_for((tmp_path / "begun").exists, 120.0)
-        (copy,) = reader.home.store.parent.glob("*/files-*/layer")
+        # The step can begin before any of its files has arrived.
+        (copy,) = wait_for(lambda: list(reader.home.store.parent.glob("*/files-*/layer")), 120.0)
         if trouble == "damage":
             with copy.open("r+b") as file:
                 file.write(b"\1" * copy.stat().st_size)

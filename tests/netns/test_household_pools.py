@@ -45,11 +45,12 @@ def compare_tool(own, command):
         outcomes.append([output, *map(Path.read_text, files)])
     assert outcomes[0] == outcomes[1]
     assert "% of the work" in errors, errors
+    return errors
 
 
 def test_pylint_gives_the_local_answer_from_the_boards():
     # Its workers need dill, which does not run on Python 3.15.
-    with Household("--cores", "1", laptop="3.14", pythons=("3.11", "3.13"), packages=["pylint"]) as own:
+    with Household("--cores", "1", laptop="3.14", pythons=("3.13", "3.14"), packages=["pylint"]) as own:
         own.start()
         compare_tool(own, "pylint -E -j2 --exit-zero m*.py")
 
@@ -77,7 +78,7 @@ class TestEverydayPrograms:
 
     @pytest.mark.parametrize("command", ["black -q --no-cache -W2 .", "isort -q -j2 ."])
     def test_a_console_script_gives_the_local_answer_from_the_boards(self, own, command):
-        compare_tool(own, command)
+        errors = compare_tool(own, command)
         assert "on this computer" not in errors, errors
         assert errors.count("does not run on") == errors.count("swarm upgrade --python 3.15"), errors
 
