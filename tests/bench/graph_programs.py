@@ -365,6 +365,40 @@ for j in range(BUCKETS):
 tasks["total"] = total, [], [f"sum {j}" for j in range(BUCKETS)]
 """
 
+# A Monte Carlo estimate: 4,000 chains of four steps of about 0.1 ms, summed eight at a time. 16,572 tasks.
+GRAPHS["fine"] = """
+import random
+CHAINS, STEPS, DRAWS = 4_000, 3, 400
+
+def start(seed):
+    return seed, 0
+
+def draw(step, state):
+    seed, hits = state
+    number = random.Random(seed * STEPS + step).random
+    return seed, hits + sum(number() ** 2 + number() ** 2 < 1 for _ in range(DRAWS))
+
+def add(*parts):
+    return 0, sum(hits for _, hits in parts)
+
+def estimate(state):
+    return 4 * state[1] / (CHAINS * STEPS * DRAWS)
+
+tasks, level = {}, []
+for chain in range(CHAINS):
+    last = f"start {chain}"
+    tasks[last] = start, [chain], []
+    for step in range(STEPS):
+        tasks[f"draw {chain} {step}"] = draw, [step], [last]
+        last = f"draw {chain} {step}"
+    level.append(last)
+while len(level) > 1:
+    sums = {f"add {len(level)} {at}": (add, [], level[at : at + 8]) for at in range(0, len(level), 8)}
+    tasks.update(sums)
+    level = list(sums)
+tasks["estimate"] = estimate, [], level
+"""
+
 # For each system: its imports, the ending for a graph, and the ending for the iterative program.
 SYSTEMS = {}
 SYSTEMS["plain"] = (
