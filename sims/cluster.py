@@ -280,7 +280,7 @@ class Cluster(Loop):
         frame = spoilt(task) if has_failed else outcome(task, now - executor.begun_s)[0]
         if executor.queue:
             self._begin_task(host, number, executor, now)
-        self.send_from_executor(index, number, [frame])
+        self.send_from_executor(index, number, executor.behind_held([frame]))
 
     def print_line(self, index: int, line: bytes) -> int:
         """Let the tasks that run on a host print a line; return how many they are."""
@@ -288,7 +288,9 @@ class Cluster(Loop):
         for number, executor in host.executors.items():
             if host.node is not None and executor.queue:
                 frame: list[object] = [OUTPUT, executor.queue[0].handle, 1, line]
-                host.node.receive_executor_frames(number, [frame], host.now(self.engine.now))
+                host.node.receive_executor_frames(
+                    number, executor.behind_held([frame]), host.now(self.engine.now)
+                )
                 count += 1
         self._pump(host)
         return count
@@ -300,7 +302,7 @@ class Cluster(Loop):
             if host.node is not None and executor.queue and now >= executor.begun_s + after_s:
                 share = min(1.0 / host.slowness, 1.0)
                 frame: list[object] = [CPU_SHARE, executor.queue[0].handle, share, now - executor.begun_s]
-                host.node.receive_executor_frames(number, [frame], host.now(now))
+                host.node.receive_executor_frames(number, executor.behind_held([frame]), host.now(now))
                 self._pump(host)
 
     def cut_links(self) -> None:

@@ -61,7 +61,7 @@ def _check_objects(run: Run, table: ObjectTable) -> None:
         assert is_used or is_given, f"I2: run {run.order} is no user of {name}"
     assert waiting == run.missing_count, f"I2: run {run.order} waits for {waiting}, not {run.missing_count}"
     is_waiting = run.state is RunState.WAITING
-    is_behind = run.source != 0 and waiting == 1
+    is_behind = run.source_count != 0 and run.handle != 0
     assert is_behind or is_waiting == (waiting > 0), f"I2: run {run.order} in {run.state} waits for {waiting}"
 
 
@@ -82,7 +82,6 @@ def check_executors(
     assert width <= slots.slot_count, f"I6: {width} slots of {slots.slot_count}"
     assert memory_bytes == slots.memory_used_bytes, f"I6: {memory_bytes} bytes, {slots.memory_used_bytes}"
     assert len(runs) <= config.attempts_max, f"I9: {len(runs)} attempts"
-    assert len(dispatcher.durations) <= config.names_max, "I9: too many names"
     slots.units.check_invariants([executor.units for executor in slots.all()])
     for lane in slots.lanes:
         assert lane.starting_count == starting[lane.number], f"I6: {lane.starting_count} executors starting"
@@ -99,7 +98,6 @@ def _check_executor(executor: Executor, dispatcher: Dispatcher, timers: Timers, 
     may_reserve = executor.state in (ExecutorState.BUSY, ExecutorState.DYING)
     assert may_reserve or not has_reserved, f"I6: executor {number} in {executor.state} reserves"
     assert len(executor.known) <= config.functions_known_max, f"I9: executor {number} knows too much"
-    assert not executor.outbox, f"I9: executor {number} was not given its tasks"
     first = dispatcher.sent.get(queue[0]) if queue else None
     for handle in queue:
         run = dispatcher.sent.get(handle)
@@ -111,10 +109,12 @@ def _check_executor(executor: Executor, dispatcher: Dispatcher, timers: Timers, 
     if is_busy:
         is_awaited = executor.recall_count > 0
         assert first is not None or is_awaited, f"I5: the first of executor {number} is a ghost"
-        ghosts = [handle for handle in queue if handle not in dispatcher.sent]
-        assert not ghosts or executor.has_ghosts, f"I5: executor {number} has ghosts unnoticed"
+    ghosts = {handle for handle in queue if handle not in dispatcher.sent}
+    assert ghosts == set(executor.ghosts), f"I5: executor {number} has other ghosts than it knows"
     if len(queue) > 1:
-        assert executor.is_tiny, f"I7: executor {number} holds {len(queue)} and is not tiny"
+        pieces = {dispatcher.sent[handle].piece for handle in queue if handle in dispatcher.sent}
+        assert len(pieces) <= 1, f"I7: executor {number} holds runs of several pieces"
+        assert None not in pieces, f"I7: executor {number} holds a run that is in no piece"
         assert len(queue) <= config.pipeline_max, f"I7: executor {number} holds {len(queue)}"
     is_timed = first is not None and first.assignment.timeout_s > 0
     is_set = timers.is_set(TIMER_TIMEOUT, executor.subject)

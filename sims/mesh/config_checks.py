@@ -217,9 +217,9 @@ def _check_scheduler(config: SchedulerConfig) -> None:
 
 def _check_exec(config: ExecConfig) -> None:
     _check_at_least(config, 1, "script_count_max", "pipeline_max", "attempts_max")
-    _check_at_least(config, 1, "fetch_count_max", "names_max", "functions_known_max")
+    _check_at_least(config, 1, "fetch_count_max", "functions_known_max")
     _check_at_least(config, 0, "bytes_max", "output_bytes_max", "printed_bytes_max")
-    _check_at_least(config, 0, "ended_count_max", "ended_bytes_max", "pipeline_task_max_s")
+    _check_at_least(config, 0, "ended_count_max", "ended_bytes_max")
     if config.executor_idle_s <= 0 or config.pipeline_stall_s <= 0:
         raise ConfigError("executor_idle_s and pipeline_stall_s are above 0")
     if not 0 < config.respawn_min_s <= config.respawn_max_s:

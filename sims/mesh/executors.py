@@ -34,6 +34,7 @@ class Executor:
         left_s: how much of the first task is left, when its end came while it stood still; -1 otherwise.
         is_starting: it has not finished the imports for its first task.
         is_barred: that task was withdrawn meanwhile, and will not run.
+        held: the successes of a piece that has not ended.
     """
 
     def __init__(self) -> None:
@@ -44,6 +45,12 @@ class Executor:
         self.beside = self.withdrawn = 0
         self.is_starting = True
         self.is_barred = False
+        self.held: list[list[object]] = []
+
+    def behind_held(self, frames: list[list[object]]) -> list[list[object]]:
+        """Return what the node reads when the executor sends these frames."""
+        held, self.held = self.held, []
+        return held + frames
 
 
 def named_inputs(task: ExecutorTask) -> list[InputValue]:

@@ -123,14 +123,14 @@ class Workplace(Carrier):
             return
         if _lacks_input(task):
             self._see_task(host, executor.queue.pop(0), now, now, "recalled")
-            node.receive_executor_frames(number, [[DECLINED, task.handle]], local)
+            node.receive_executor_frames(number, executor.behind_held([[DECLINED, task.handle]]), local)
             if executor.queue:
                 self._begin_task(host, number, executor, now)
             return
         if not host.is_spoilt and begins_to_wait(executor):
             end_s = now + (now - executor.begun_s) / 2
             self.engine.schedule(end_s, kinds.RESULT, host.index, Arrival(host.epoch, number, b""), task)
-            node.receive_executor_frames(number, [[BESIDE, task.handle]], local)
+            node.receive_executor_frames(number, executor.behind_held([[BESIDE, task.handle]]), local)
             return
         executor.queue.pop(0)
         host.runs += 1
@@ -144,9 +144,12 @@ class Workplace(Carrier):
             host.store[name] = (digest, size)
             host.kept.pop(name, None)
         self._see_task(host, task, executor.begun_s, now, "done" if frame[0] == DONE else "failed")
-        if executor.queue and frame[0] == DONE and _lacks_input(executor.queue[0]):
-            _pass_on(task, outputs_untrusted(Body([frame[2]]).take_list())[0], executor.queue[0])
-        node.receive_executor_frames(number, [frame], local)
+        if executor.queue and frame[0] == DONE:
+            _pass_on(task, outputs_untrusted(Body([frame[2]]).take_list()), executor.queue)
+        if executor.queue and frame[0] == DONE and not task.is_timed:
+            executor.held.append(frame)
+        else:
+            node.receive_executor_frames(number, executor.behind_held([frame]), local)
         if executor.queue:
             self._begin_task(host, number, executor, now)
 
@@ -191,7 +194,7 @@ class Workplace(Carrier):
             else:
                 kept.append(task)
         executor.queue = kept
-        node.receive_executor_frames(effect.executor, [[RECALLED, recalled]], local)
+        node.receive_executor_frames(effect.executor, executor.behind_held([[RECALLED, recalled]]), local)
 
     def _see_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         for observer in self.observers:
@@ -202,8 +205,10 @@ def _lacks_input(task: ExecutorTask) -> bool:
     return any([not given.digest for given in task.inputs])
 
 
-def _pass_on(task: ExecutorTask, made: Output, follower: ExecutorTask) -> None:
-    """Put the output of a task among the inputs of the one that was given behind it."""
-    for index, given in enumerate(follower.inputs):
-        if not given.digest and given.name == (task.job, task.task, 0):
-            follower.inputs[index] = InputValue(given.name, made.digest, made.encoding, made.data)
+def _pass_on(task: ExecutorTask, outputs: list[Output], queue: list[ExecutorTask]) -> None:
+    """Put the outputs of a task among the inputs of those that were given behind it."""
+    for follower in queue if len(outputs) == task.output_count else []:
+        for index, given in enumerate(follower.inputs):
+            if not given.digest and given.name[1] == task.task:
+                made = outputs[given.name[2]]
+                follower.inputs[index] = InputValue(given.name, made.digest, made.encoding, made.data)

@@ -406,7 +406,7 @@ class DropObject(Effect):
 class InputValue(Record):
     """An input as an executor receives it: bytes, or the name of an object in the node's store.
 
-    With an empty digest it is the output of the task before this one in the executor, which has yet to end.
+    With an empty digest it is an output of an earlier task of the same `RunTasks`.
     """
 
     __slots__ = ("data", "digest", "encoding", "name")
@@ -442,6 +442,7 @@ class ExecutorTask(Record):
         restored: data of the checkpoint that it resumes from, b"" for none.
         signature: of its submitter, b"" for none.
         digest_key: as in its `Assignment`.
+        is_timed: whether it has a time limit, so that the node has to hear at once when it begins and ends.
     """
 
     __slots__ = (
@@ -453,6 +454,7 @@ class ExecutorTask(Record):
         "function",
         "handle",
         "inputs",
+        "is_timed",
         "job",
         "kind",
         "memory_bytes",
@@ -485,6 +487,7 @@ class ExecutorTask(Record):
         restored: bytes = b"",
         signature: bytes = b"",
         digest_key: bytes = b"",
+        is_timed: bool = False,
     ) -> None:
         self.handle: Final = handle
         self.job: Final = job
@@ -504,6 +507,7 @@ class ExecutorTask(Record):
         self.restored: Final = restored
         self.signature: Final = signature
         self.digest_key: Final = digest_key
+        self.is_timed: Final = is_timed
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -525,6 +529,7 @@ class ExecutorTask(Record):
             self.restored,
             self.signature,
             self.digest_key,
+            self.is_timed,
         )
 
 
@@ -547,7 +552,10 @@ class SpawnExecutor(Effect):
 
 @final
 class RunTasks(Effect):
-    """Give tasks to an executor, which runs them one after the other."""
+    """Give tasks to an executor, which runs them one after the other, and reports them together.
+
+    It reports at once when one fails, and after each if one `is_timed`.
+    """
 
     __slots__ = ("executor", "tasks")
 

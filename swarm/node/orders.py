@@ -71,7 +71,8 @@ def obey(
         core.stores_results = body.has_more() and body.take_bool()
         core.batch_pause_s = body.take_number() if body.has_more() else 0.0
         core.lifecycle.own_jobs = body.take_ids(JOB_ID_SIZE) if body.has_more() else []
-        return _assign(core, records, leader, assignments, now)
+        cuts = dict.fromkeys(body.take_ints(), True) if body.has_more() else None
+        return _assign(core, records, leader, assignments, cuts, now)
     if kind == OBJECT_GIVE:
         _take_given(core, body.take_list(), now)
         return []
@@ -165,11 +166,18 @@ def _find_payload(core: ExecCore, records: JobRecords, row: list[object]) -> byt
 
 
 def _assign(
-    core: ExecCore, records: JobRecords, leader: NodeId, rows: list[object], now: float
+    core: ExecCore,
+    records: JobRecords,
+    leader: NodeId,
+    rows: list[object],
+    cuts: dict[int, bool] | None,
+    now: float,
 ) -> list[Effect]:
     wanted: list[Assignment] = []
+    follows = False
     ended: dict[JobId, str] = {}
-    for row in rows:
+    for position, row in enumerate(rows):
+        follows = follows and cuts is not None and position not in cuts
         if not isinstance(row, list):
             raise DecodeError("an assignment is an array")
         if len(row) > PAYLOAD_AT and isinstance(row[PAYLOAD_AT], list):
@@ -183,6 +191,7 @@ def _assign(
         if verdict:
             ended[assignment.job] = verdict
         elif record is None or record.scope is None or record.scope.may_run(assignment.task):
+            assignment.follows, follows = follows, True
             wanted.append(assignment)
         else:  # the leader has yet to hear of a checkpoint, whose objects a run could overwrite
             core.lifecycle.give_back((assignment.job, assignment.task, assignment.attempt))

@@ -67,19 +67,19 @@ class OpenFiles:
 
 def _is_lease_refused(path: str) -> bool | None:
     """Linux grants a read lease only if nobody writes. Return None where it does not tell."""
-    if sys.platform in ("linux", "android"):
-        import fcntl  # Windows lacks it
+    if sys.platform not in ("linux", "android"):
+        return None
+    import fcntl  # Windows lacks it
 
-        try:
-            with reading(path, os.O_NONBLOCK) as file:
-                # A writer that comes meanwhile causes a signal, and the default one would end this process.
-                fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)
-                fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
-                fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
-        except OSError as error:
-            return True if error.errno == errno.EAGAIN else None
-        return False
-    return None
+    try:
+        with reading(path, os.O_NONBLOCK) as file:
+            # A writer that comes meanwhile causes a signal, and the default one would end this process.
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+    except OSError as error:
+        return True if error.errno == errno.EAGAIN else None
+    return False
 
 
 def _written_by_proc() -> set[Inode]:

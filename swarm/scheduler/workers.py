@@ -48,13 +48,15 @@ STRAINED: Final = 0.5
 too hot or its battery is nearly empty. The first is little more than a tie: speeds are no more exact."""
 CUT_S: Final = 120.0
 """How long a way that an object did not take is avoided."""
-BATCH_DEPTH: Final = 4
-BATCH_MAX_S: Final = 0.5
+EXTRA_TASKS: Final = 4
 
 
-def extra_window_s(run_s: float) -> float:
-    """Return how much wider the window is for batched tasks of this length; long ones gain nothing."""
-    return min(BATCH_DEPTH * run_s, BATCH_MAX_S) if 2 * run_s <= BATCH_MAX_S else 0.0
+def extra_window_s(run_s: float, most_s: float, piece_s: float) -> float:
+    """Return how much wider the window is for tasks of this length: a piece, or a few tasks if that is more.
+
+    Tasks of more than half of `most_s` gain nothing.
+    """
+    return min(max(EXTRA_TASKS * run_s, piece_s), most_s) if 2 * run_s <= most_s else 0.0
 
 
 @final
@@ -410,17 +412,17 @@ class Worker:
         estimate_s: float,
         is_known: bool,
         config: SchedulerConfig,
-        is_batched: bool = False,
+        extra_s: float = 0.0,
         depth: int = 2,
     ) -> bool:
         """Return whether to give it a task now: a free slot, or a short enough queue.
 
-        Unless the estimate `is_known`, each core may have `depth` tasks.
+        Unless the estimate `is_known`, each core may have `depth` tasks. For `extra_s`, see `Pieces.extra_s`.
         """
         is_full = self.cpus + whole_cores(options.cpus) > self.slots
         # First what rules out most nodes of a busy mesh: this is asked of each node for each task.
         would_queue = is_full and options.cpus > 0.0 and not options.is_process
-        if would_queue and is_known and self._overflows(estimate_s / self.speed, config.window_s, is_batched):
+        if would_queue and is_known and self._overflows(estimate_s / self.speed, config.window_s, extra_s):
             return False
         if self.is_draining or self.held or not self.has_reported:
             return False
@@ -442,8 +444,8 @@ class Worker:
             return waiting < depth * self.cores and options.cpus <= 1
         return waiting < config.window_tasks_max * self.cores
 
-    def _overflows(self, run_s: float, window_s: float, is_batched: bool) -> bool:
-        extra_s = extra_window_s(run_s) if is_batched else 0.0
+    def _overflows(self, run_s: float, window_s: float, most_s: float) -> bool:
+        extra_s = extra_window_s(run_s, most_s, window_s) if most_s else 0.0
         return self.backlog_s + run_s > (window_s + extra_s) * self.cores
 
     def _fits_process(self, cpus: float) -> bool:

@@ -47,8 +47,10 @@ command (`swarm.wire.snapshots`). ``[SEEK, handle, offset]`` says where its next
 
 ``[EVIDENCE, handle, data]`` comes before the end of a traced command of a map (`swarm.wire.evidence`).
 
-An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
-``[DECLINED, handle]`` and does not run the task.
+``[PIECE, last handle, is_timed]`` comes before tasks that were given together. Unless they are timed, their
+successes wait in the shared page until the last one has ended. An input of theirs may be a bare file name: an
+output of an earlier one. If that one failed or was recalled, the executor answers ``[DECLINED, handle]`` and
+does not run the task.
 """
 
 from __future__ import annotations
@@ -83,6 +85,7 @@ EVIDENCE: Final = 20
 RANGE: Final = 21
 RENAME: Final = 22
 STARTED: Final = 23
+PIECE: Final = 24
 
 RANGE_BYTES_MAX: Final = 2 * 1024 * 1024
 GRACE_S: Final = 10.0

@@ -106,9 +106,10 @@ level] the answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks
 whether they are in TASKS_BESIDE, and for how many seconds they have run. Release 0.2.0 omits the last item,
 and 0.1.0 the last two"""
 ASSIGN: Final = 61
-"""[list of assignments, stores_results?, pause_s?, own jobs?]: see swarm.wire.orders; from level 4 on, a
-payload may be [part, digest] for a node that keeps the task's part; with stores_results, outputs over 2 KiB
-go to the store; reports may be pause_s apart while tasks run; tasks of own jobs run at normal priority"""
+"""[list of assignments, stores_results?, pause_s?, own jobs?, cuts?]: see swarm.wire.orders; a payload may be
+[part, digest] for a node that keeps the task's part; with stores_results, outputs over 2 KiB go to the store;
+reports may be pause_s apart while tasks run; tasks of own jobs run at normal priority; cuts are the positions
+of the assignments that begin a piece, and without them each does"""
 CANCEL_ATTEMPTS: Final = 62
 """[list of [job, task, attempt]]"""
 RELEASE_OBJECTS: Final = 63

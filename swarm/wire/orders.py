@@ -162,6 +162,7 @@ class Assignment(Record):
         pin: see `TaskOptions`.
         is_intermediate: whether only other tasks need its outputs, so that no record has to hold them.
         digest_key: under which its large values are digested (`swarm.formats.keyed_digests`), b"" for none.
+        follows: whether it is in one piece with the assignment before it. ASSIGN tells that beside the rows.
     """
 
     __slots__ = (
@@ -171,6 +172,7 @@ class Assignment(Record):
         "digest_key",
         "disk_bytes",
         "environment",
+        "follows",
         "function",
         "inputs",
         "is_intermediate",
@@ -210,6 +212,7 @@ class Assignment(Record):
         is_intermediate: bool = False,
         digest_key: bytes = b"",
     ) -> None:
+        self.follows = False
         self.digest_key = digest_key
         self.is_intermediate = is_intermediate
         self.pin: Final = pin

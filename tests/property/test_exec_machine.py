@@ -52,7 +52,7 @@ class ExecMachine(RuleBasedStateMachine):
         cpus=st.sampled_from([1.0, 2.0, 3.0]),
         memory_bytes=st.sampled_from([0, 100]),
         bytes_max=st.sampled_from([0, 1000, 100_000]),
-        pipeline_max=st.sampled_from([1, 2, 4]),
+        pipeline_max=st.sampled_from([1, 2, 4, 16]),
         ended=st.sampled_from([0, 3]),
         answers_at_once=st.booleans(),
     )
@@ -88,8 +88,8 @@ class ExecMachine(RuleBasedStateMachine):
 
     # What the leader does
 
-    @rule(wishes=st.lists(WISHES, min_size=1, max_size=6))
-    def assign(self, wishes: list[Wish]) -> None:
+    @rule(wishes=st.lists(WISHES, min_size=1, max_size=6), is_piece=st.booleans())
+    def assign(self, wishes: list[Wish], is_piece: bool = True) -> None:
         orders: list[Assignment] = []
         for task, needs, cpus, memory_bytes, timeout_s, function, name, environment in wishes:
             attempt = self.attempts.get(task, 0) + 1
@@ -106,6 +106,7 @@ class ExecMachine(RuleBasedStateMachine):
                 environment=environment,
                 resources=UNITS.get(task, ()),
             )
+            order.follows = is_piece and len(orders) > 0
             self.number += 1
             key = (JOB, task, attempt)
             self.live[key] = order
@@ -121,6 +122,12 @@ class ExecMachine(RuleBasedStateMachine):
     def assign_chain(self, first: int) -> None:
         links = [(task, [(task - 1, "promised")] * (task > first)) for task in range(first, 9)]
         self.assign([(task, needs, 1.0, 0, 0.0, 20, "tiny", b"") for task, needs in links])
+
+    @rule(data=st.data())
+    def assign_graph(self, data: st.DataObject) -> None:
+        """A piece whose tasks read any of its earlier ones, and some objects from elsewhere."""
+        needs = st.lists(st.tuples(TASKS, st.sampled_from(["promised", "promised", "held"])), max_size=3)
+        self.assign([(task, data.draw(needs), 1.0, 0, 0.0, 20, "tiny", b"") for task in range(1, 9)])
 
     def reference(self, task: int, how: str) -> InputRef:
         if how == "promised":
@@ -279,7 +286,7 @@ class ExecMachine(RuleBasedStateMachine):
         given = [task for effect in effects if isinstance(effect, RunTasks) for task in effect.tasks]
         for task in given:
             key = (task.job, task.task, task.attempt)
-            self.given[key] = task.inputs  # the executor fills in what the task before it makes
+            self.given[key] = task.inputs  # the executor fills in what the tasks before it make
             wanted = self.live.get(key)
             if wanted is not None:
                 for ref, value in zip(wanted.inputs, task.inputs, strict=True):

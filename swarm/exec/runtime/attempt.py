@@ -40,7 +40,7 @@ class Attempt:
         kind: one of the ``KIND_`` constants of `swarm.wire.messages`.
         function: a `TaskInput` once the runner has read the frame; None for a program.
         payload: the pickled arguments, or the description of a program.
-        inputs: the fields of a `TaskInput` for each; None stands for the output of the attempt before.
+        inputs: the fields of a `TaskInput` for each; at first, a name may stand for those of its piece.
         stem: ``<job>.<task>``, with which the files of its outputs begin.
         memory_bytes, disk_bytes: what it has asked for, 0 for nothing.
         environment: see `swarm.exec.ipc.environment`; b"" for none.

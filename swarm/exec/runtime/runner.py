@@ -1,8 +1,7 @@
 """The life of an executor: take a frame and its permit, run the task, say how it went.
 
-One thread, so that a task has the main thread as in any script. Results of tiny tasks leave together: when
-nothing is queued, or every few milliseconds, even while the next task runs (see
-`swarm.exec.ipc.outbox`).
+One thread, so that a task has the main thread as in any script. The results of a piece leave together. Until
+then the node can read them in the shared page (`swarm.exec.ipc.outbox`), and does if the piece takes long.
 """
 
 from __future__ import annotations
@@ -48,6 +47,7 @@ from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of, node_failure
 from swarm.exec.runtime.functions import PythonRunner, imports_of
+from swarm.exec.runtime.piece import RunningPiece
 from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs.commands import run_program
 from swarm.exec.runtime.programs.context import Settle, Stream, TaskContext
@@ -65,6 +65,7 @@ from swarm.wire.executor_frames import (
     EVIDENCE,
     FAILED,
     LEFT,
+    PIECE,
     READY,
     RENAME,
     RUN,
@@ -97,11 +98,8 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.reuse.call_records import CallRecords
     from swarm.exec.runtime.steps.stacked_steps import StackedSteps
 
-RESULT_DELAY_S: Final = 0.003
-"""How long results gather while tiny tasks follow each other."""
-RESULT_DELAY_MAX_S: Final = 0.02
-"""How long they wait when the next task is not tiny after all; waking the thread for it costs several."""
-
+TEMPORARY_S: Final = 0.003
+"""How often the tasks of a piece see to the folder for temporary files."""
 LEFT_S: Final = 10.0
 """How long an executor has nothing to do before it tells of processes and temporary files that its tasks
 left, such as a pool of workers that the next task may use."""
@@ -143,7 +141,7 @@ class Runner:
         self._folder = self._environment.folder
         self._functions = FunctionCache(self._environment.project)
         self._function: TaskInput | None = None  # of the last frame that named one
-        self._made: tuple[str, list[Any]] | None = None  # stem and outputs of the last frame, if it succeeded
+        self._piece = RunningPiece()
         self._python = PythonRunner(self._teller, self._functions, store, self._end_start)
         self._observer: CallRecords | StackedSteps | JudgedWork | None = None
         self._has_run_in_tree = False
@@ -156,7 +154,7 @@ class Runner:
         self._has_high_peak, self._is_first = False, True
         self._raw = RawStreams()
         self._flush_c_streams = priority.c_stream_flusher()
-        self._results_due = 0.0
+        self._temporary_due = 0.0
         self._has_started = False
         self._began_s = 0.0
         self._verify: Callable[[Attempt, list[TaskInput]], None] | None = None
@@ -178,12 +176,12 @@ class Runner:
             self._outbox.put(pack_executor_frame([READY, os.getpid()]))
             self._outbox.flush()
         while (attempt := self._next_attempt(permitted)) is not None:
-            now = self._run(attempt)
+            now, is_held = self._run(attempt)
             if self._is_first:
                 self._is_first, permitted = False, 0
                 handover.close()
                 priority.release_memory()  # setting up has copied the program's data several times
-            if now >= self._results_due:
+            if not is_held:
                 self._outbox.flush()
             is_due = attempt.memory_bytes or attempt.disk_bytes or now >= self._leftovers.glance_due
             if current.is_retiring or (is_due and self._is_spent(attempt)):
@@ -209,7 +207,7 @@ class Runner:
                 fields = self._frames.popleft()
                 kind = fields.pop(0)
                 if kind != RUN:
-                    _follow_node(kind, *fields)
+                    self._follow_node(kind, *fields)
                     continue
                 attempt = Attempt(*fields)
                 if attempt.function is True:
@@ -224,13 +222,19 @@ class Runner:
                 if permitted < 0:
                     return None
                 if attempt.handle == permitted:
-                    if None not in attempt.inputs or self._pass_on(attempt):
+                    if self._piece.fill_inputs(attempt):
                         return attempt
                     self._outbox.put(pack_executor_frame([DECLINED, permitted]))
                     permitted = 0
-                self._made = None
             if not self._read_frames():
                 return None
+
+    def _follow_node(self, kind: int, *fields: Any) -> None:
+        """Obey a frame that brings no task."""
+        if kind == PIECE:
+            self._piece = RunningPiece(*fields)
+        elif kind == RENAME:
+            (os.environ[NODE_VARIABLE],) = fields
 
     def _read_frames(self) -> bool:
         """Wait for what the node sends; return False if it has hung up."""
@@ -243,15 +247,6 @@ class Runner:
             self._frames.extend(self._reader.feed(data))
             return bool(data)
         return False
-
-    def _pass_on(self, attempt: Attempt) -> bool:
-        """Give an attempt the output of the one before, where it lacks an input; False if there is none."""
-        if self._made is None:
-            return False
-        stem, ((digest, _, encoding, data, *_), *_) = self._made
-        made = [digest, encoding, data, f"{stem}.0" if data is None else None]
-        attempt.inputs = [fields or made for fields in attempt.inputs]
-        return True
 
     def _wait_for_permit(self) -> int:
         """Return the handle of the next task, waiting when all in hand were recalled; -1 at the end."""
@@ -328,8 +323,8 @@ class Runner:
             stream.renew_lock()
         self._outbox.disown()
 
-    def _run(self, attempt: Attempt) -> float:
-        """Run a task and put its result into the outbox; return when it ended, by `time.monotonic`.
+    def _run(self, attempt: Attempt) -> tuple[float, bool]:
+        """Run a task, and put its result into the outbox; return when it ended, and whether that may wait.
 
         A call of a Python function costs a tiny task 2 %, so what few tasks need stands behind conditions.
         """
@@ -342,20 +337,12 @@ class Runner:
             outbox.begin(attempt.handle, UNCOUNTED, UNCOUNTED)
         else:
             self._begin(attempt)
-        has_time = outbox.is_empty()  # else tiny tasks follow each other
-        start = self._began_s = time.monotonic()
-        if has_time:
-            self._results_due = start + RESULT_DELAY_S if self._frames else start
-        elif outbox.due > start + RESULT_DELAY_MAX_S:
-            outbox.flush_within(RESULT_DELAY_MAX_S)
+        self._began_s = time.monotonic()
         try:
-            verdict, body = DONE, self._enter_and_run(attempt, has_time)
-            # A task that was sent ahead of this one lacks its layer, or may need another run's result.
-            is_final = len(body) <= attempt.output_count and not attempt.has_evidence
-            self._made = (attempt.stem, body) if is_final else None
+            verdict, body = DONE, self._enter_and_run(attempt)
+            self._piece.note_success(attempt, body)
         except BaseException as error:
             verdict, body = FAILED, self._failure_of(error, attempt).to_wire()
-            self._made = None
         end = time.monotonic()
         self._flush_c_streams()
         if sys.stdout is not self._texts[0] or sys.stderr is not self._texts[1]:
@@ -366,7 +353,7 @@ class Runner:
                 stream.push()
             self._teller.finish()
         outbox.put(pack_executor_frame([verdict, attempt.handle, body, end - self._began_s]))
-        return end
+        return end, verdict == DONE and self._piece.holds_result(attempt)
 
     def _end_start(self) -> None:
         """Let a task's own time begin; raises `Withdrawn` if the node has taken the first one back."""
@@ -379,9 +366,10 @@ class Runner:
                 self._outbox.flush()
         self._began_s = time.monotonic()
 
-    def _enter_and_run(self, attempt: Attempt, has_time: bool) -> list[object]:
+    def _enter_and_run(self, attempt: Attempt) -> list[object]:
         """Enter the environment of an attempt, run it, and return its outputs as they travel."""
-        if has_time:
+        if self._began_s >= self._temporary_due or self._outbox.is_empty():
+            self._temporary_due = self._began_s + TEMPORARY_S
             try:
                 os.close(open_own(self._temporary, os.O_DIRECTORY))
             except OSError:  # an earlier task deleted it
@@ -592,12 +580,6 @@ class Runner:
 
 def _is_one_call(attempt: Attempt) -> bool:
     return attempt.kind == KIND_PYTHON and not attempt.payload.startswith(MARK)
-
-
-def _follow_node(kind: int, *fields: Any) -> None:
-    """Obey a frame that brings no task."""
-    if kind == RENAME:
-        (os.environ[NODE_VARIABLE],) = fields
 
 
 def _take_layers(inputs: list[TaskInput]) -> list[TaskInput]:

@@ -20,9 +20,6 @@ from swarm.exec.worker.states import Run, RunState
 from swarm.wire.facts import NO_ROOM_TO_WAIT, Failure
 from swarm.wire.messages import ERROR_NODE
 
-BESIDE_S: Final = 1.0
-"""How long a task is taken to run that waits for others: nothing is given ahead behind one of its name."""
-
 
 @final
 class Beside:
@@ -50,7 +47,6 @@ class Beside:
         if (is_short and self.attempts()) or not slots.step_aside(executor):
             return _refusal(run.assignment.name, len(self.attempts()))
         executor.beside = handle
-        self._dispatcher.durations.observe(run.assignment, BESIDE_S)
         self._dispatcher.recall_followers(executor)
         self._fresh.append(run.key())
         return None

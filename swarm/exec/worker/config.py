@@ -16,17 +16,14 @@ class ExecConfig:
             ms. The default spans the pauses of an interactive session.
         script_count_max: executors for tasks that reserve no core, such as scripts that submit others, >= 1.
             Pinned tasks have as many again.
-        pipeline_max: tasks queued in one executor, >= 1; only tiny ones are sent ahead. It gets 20 ms of
-            work, and at least 16 tasks, because a refill costs the node as much as a dozen.
-        pipeline_task_max_s: a task is tiny when tasks of its name took less on average, seconds >= 0.
-        pipeline_stall_s: when an executor's current task takes longer than this, its queued tasks are
-            recalled and run elsewhere, > 0. The task may be waiting for one of them.
+        pipeline_max: tasks of a piece that an executor gets at once, >= 1.
+        pipeline_stall_s: when those take longer than this together, the ones that have not begun are
+            recalled and run one by one, > 0. The running task may be waiting for one of them.
         respawn_min_s, respawn_max_s: bounds of the exponential backoff after executors that exit during
             startup, 0 < min <= max.
         attempts_max: attempts held at once, >= 1, of about 1 kB each. Further ones return to the leader.
         bytes_max: small objects kept in memory, bytes >= 0; see `swarm.exec.objects.table`.
         fetch_count_max: objects fetched at once, >= 1. More would only share the same network.
-        names_max: task names whose mean duration is known, >= 1; the oldest is forgotten.
         functions_known_max: functions that an executor is trusted to remember, >= 1; executors keep at least
             twice as many, least recently used last.
         output_bytes_max: burst limit for an attempt's printed output, >= 0, refilled by a sixteenth each
@@ -38,15 +35,13 @@ class ExecConfig:
 
     executor_idle_s: float = 300.0
     script_count_max: int = 8
-    pipeline_max: int = 256
-    pipeline_task_max_s: float = 0.005
+    pipeline_max: int = 512
     pipeline_stall_s: float = 0.25
     respawn_min_s: float = 0.1
     respawn_max_s: float = 30.0
     attempts_max: int = 200_000
     bytes_max: int = 64 * 1024 * 1024
     fetch_count_max: int = 8
-    names_max: int = 1000
     functions_known_max: int = 64
     output_bytes_max: int = PRINTED_SIZE_MAX
     printed_bytes_max: int = 1024 * 1024

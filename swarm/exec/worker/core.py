@@ -4,9 +4,9 @@ Theory of operation
 -------------------
 The leader assigns attempts, and each becomes a *run* (`lifecycle`). A run waits until its inputs are in the
 object table (`inputs`): sent with the assignment, fetched from a holder, or made by an earlier run of this
-node. Ready runs go to executors in order of arrival (`dispatch`). When a run ends, its outputs enter the
-table and its dependents become ready at once, so a chain that was assigned as a whole runs without the
-leader. States are in `states`, objects in `swarm.exec.objects.table`.
+node. Ready runs go to executors in order of arrival (`dispatch`), each with the rest of its piece (`pieces`).
+When a run ends, its outputs enter the table and its dependents become ready at once. States are in
+`states`, objects in `swarm.exec.objects.table`.
 
 `take_reports` returns the completions for the leader. A run that was cancelled, retracted or forgotten has
 none. A run whose input will never come, because its producer failed, waits until the leader cancels it.
@@ -18,21 +18,21 @@ Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of 
 Invariants (`tests.worker_audit` checks them all; T1..T5 are the table's):
     I1  A run is filed under its order, its job and its attempt; an attempt has at most one run.
     I2  WAITING: it waits for exactly `missing_count` > 0 objects, a lent call among them. Otherwise
-        for none, or its `source`.
+        for none, or for outputs of runs before it in its executor.
     I3  READY: in its lane's heap. The lane's count is the number of its READY runs.
     I4  SENT or RUNNING: in the queue of exactly one BUSY executor, under its present handle; RUNNING if and
-        only if it is the first. Its inputs are present, except for the output of its `source`.
+        only if it is the first. Its inputs are present, except for those outputs.
     I5  An executor is BUSY if and only if its queue is not empty; the first entry is a live run, unless
         the executor has been asked to return it.
     I6  Slots and memory used are the sums over BUSY and DYING executors; slots used <= slots.
-    I7  Queues longer than one belong to tiny executors and are at most pipeline_max long.
+    I7  Queues longer than one hold runs of one piece, and are at most pipeline_max long.
     I8  A TIMEOUT timer is set if and only if the executor's first run has a timeout.
     I9  Every table is within its bound.
     I10 After a pass no ready run could start on an idle executor.
     I11 An executor has tasks of one environment, from its first to its last.
     I12 A unit of a resource is free or held by one executor, whose one run has asked for it or claimed it.
 
-Sources: dask's worker state machine (states, waiters per object); HyperQueue's prefill (giving tasks ahead).
+Sources: dask's worker state machine (states, waiters per object).
 """
 
 from __future__ import annotations
@@ -55,6 +55,7 @@ from swarm.exec.worker.inputs import Inputs
 from swarm.exec.worker.lifecycle import Lifecycle
 from swarm.exec.worker.output_buffer import PrintedRows
 from swarm.exec.worker.pause import TIMER_FROZEN, Holding
+from swarm.exec.worker.pieces import pass_on
 from swarm.exec.worker.reports import (
     ExecCounts,
     Reports,
@@ -67,7 +68,7 @@ from swarm.exec.worker.reports import (
 )
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import WORK_LANE, Slots
-from swarm.exec.worker.states import ExecutorState, Run, RunState
+from swarm.exec.worker.states import ExecutorState, Piece, Run, RunState
 from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
 from swarm.wire.facts import Failure, Output, digest_of_inputs
 from swarm.wire.live import STREAMS_MAX
@@ -86,7 +87,7 @@ from swarm.wire.step_outputs import is_complete
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
 
 REPORT_PAUSE_S: Final = 0.003
-"""How long a node that has more work gathers reports: a chain then costs a message every few hops."""
+"""How long a node that has more work gathers reports: several slots then share a message."""
 REPORT_PAUSE_MAX_S: Final = 0.25
 QUEUED_PAUSE_S: Final = 0.04
 """How long it gathers the ends of tasks with large intermediate results, while each slot has a next task."""
@@ -177,8 +178,12 @@ class ExecCore:
     def assign(self, assignments: list[Assignment], now: float) -> None:
         """Admit attempts; one that is here is ignored, and one that has just ended is reported again."""
         self._advance_clock(now)
-        for assignment in assignments:
-            self.lifecycle.admit(assignment, now)
+        piece: Piece | None = None
+        for position, assignment in enumerate(assignments, 1):
+            if not assignment.follows:
+                is_followed = position < len(assignments) and assignments[position].follows
+                piece = Piece(self._config.pipeline_max) if is_followed else None
+            self.lifecycle.admit(assignment, piece, now)
 
     def cancel(self, attempts: list[AttemptKey], now: float) -> None:
         """Drop attempts, killing the executors of running ones; nothing is reported about them."""
@@ -211,7 +216,6 @@ class ExecCore:
                 continue
             executor = self._slots.executors[run.executor]
             if len(executor.queue) == 1:  # a task behind it would be barred too
-                executor.is_tiny = False
                 run.may_race = may_race
                 self._effects.append(RecallTasks(run.executor, [run.handle], True))
 
@@ -224,7 +228,6 @@ class ExecCore:
                 continue
             executor = self._slots.executors[run.executor]
             if executor.start_s < 0 and len(executor.queue) == 1:
-                executor.is_tiny = False
                 run.may_race = run.warms_up = True
                 self._effects.append(RecallTasks(run.executor, [run.handle], True, True))
 
@@ -304,18 +307,17 @@ class ExecCore:
     ) -> None:
         """A run ended well; its outputs are in the table from now on and its dependents may start."""
         self._advance_clock(now)
-        run = self._sent_run(executor, handle)
+        run = self._ended_run(executor, handle, now)
         if run is None:
             return
-        if run.source != 0:  # it ran on the output of a cancelled run
+        if run.source_count != 0:  # it ran on the output of a cancelled run
             self._dispatcher.restart(run, "its input was cancelled")
             return
         assignment = run.assignment
-        if len(outputs) == assignment.output_count and not run.evidence:
-            self._dispatcher.pass_on(run, outputs)
+        if run.readers and len(outputs) == assignment.output_count and not run.evidence:
+            pass_on(run, outputs, self._dispatcher.sent)
         # The executor goes on first: the new outputs may kill it, because what is next in it uses old ones.
         self._dispatcher.advance(self._dispatcher.detach(run), now)
-        self._dispatcher.durations.observe(assignment, duration_s)
         if is_complete(outputs, assignment.output_count):
             if self.stores_results:
                 outputs = self._stored(assignment, outputs, INLINE_SIZE_MIN)
@@ -350,17 +352,17 @@ class ExecCore:
     ) -> None:
         """A run ended with an error of its own; one that `stops` takes its executor along."""
         self._advance_clock(now)
-        run = self._sent_run(executor, handle)
+        run = self._ended_run(executor, handle, now)
         if run is None:
             return
-        if run.source == 0:
+        if run.source_count == 0:
             self._dispatcher.finish(run, failure.message if stops else "", now)
             self.lifecycle.end(run, duration_s, None, failure, now)
         else:
             self._dispatcher.restart(run, "its input was cancelled")
 
     def on_task_declined(self, executor: int, handle: int, now: float) -> None:
-        """An executor does not run a task, because the one before it left no output for it."""
+        """An executor does not run a task, because an earlier one has left no output for it."""
         self._advance_clock(now)
         place = self._slots.find(executor)
         if place is not None and place.state is ExecutorState.BUSY:
@@ -455,6 +457,11 @@ class ExecCore:
                 self._announce(run)
             if run.checkpoint is not None:
                 self.saved[(run.assignment.job, run.assignment.task)] = run.checkpoint
+
+    def _ended_run(self, executor: int, handle: int, now: float) -> Run | None:
+        if handle not in self._dispatcher.sent and self._dispatcher.end_ghost(executor, handle, now):
+            return None
+        return self._sent_run(executor, handle)
 
     def _sent_run(self, executor: int, handle: int) -> Run | None:
         run = self._dispatcher.sent.get(handle)

@@ -1,25 +1,21 @@
 """Giving runs to executors, and taking them back.
 
-One pass per batch of inputs. It starts ready runs on idle executors in order of arrival, then gives further
-tiny ones ahead to executors that hold few, then starts executors for what is left. The first run that does
-not fit stops the pass: a wide task is not overtaken for ever by narrow ones. An executor takes tasks of one
-environment only; where all places are taken by idle ones of others, some of these make room.
+One pass per batch of inputs. It starts ready runs on idle executors in order of arrival, each with the rest
+of its piece (`pieces`), and then starts executors for what is left. The first run that does not fit stops the
+pass: a wide task is not overtaken for ever by narrow ones. An executor takes tasks of one environment only;
+where all places are taken by idle ones of others, some of these make room.
 
-Unless an earlier run is ready, an executor is also given the tiny run that waits only for the last one in its
-queue. It passes the output on by itself, so a chain needs no round trip for each link. If there is no output,
-it declines the run, which waits again.
-
-Three things can go wrong with tasks given ahead. The first of the queue may take long after all, or even
-wait for one behind it, or the executor gets no processor: after `pipeline_stall_s` those behind are recalled,
-and what the executor has not begun goes back to the ready ones. One may be cancelled: it becomes a *ghost*
-and is recalled too; a ghost that the executor had begun all the same costs it its life when its turn comes.
-The executor may die with several: what it had not begun is given back before, and should it still hold more
-than one, nobody knows which one did it, so all run again, each alone. In any case an answer counts only
-under the handle of the present giving.
+Three things can go wrong with a piece. It may take long after all, because a task waits for one behind it, or
+the executor gets no processor: after `pipeline_stall_s` the rest is recalled, and goes out again in parts
+that begin with one run and double while they are quick. A run may be cancelled: it becomes a *ghost* and is
+recalled too; a ghost that is running then costs the executor its life. The executor may die with several:
+what it had not begun is given back before, and should it still hold more than one, nobody knows which one did
+it, so all run again, each alone. In any case an answer counts only under the handle of the present giving.
 """
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from swarm.core.effects import (
@@ -37,12 +33,10 @@ from swarm.core.rounding import to_ms
 from swarm.core.timers import Timers
 from swarm.exec.objects.table import ObjectTable
 from swarm.exec.worker.config import ExecConfig
-from swarm.exec.worker.pipeline import Durations, fair_share
+from swarm.exec.worker.pieces import rest_of_piece
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
-from swarm.exec.worker.states import OWN, Executor, ExecutorState, Run, RunState
-from swarm.wire.facts import Output
-from swarm.wire.messages import KIND_COMPARISON
+from swarm.exec.worker.states import OWN, Executor, ExecutorState, Ghost, Run, RunState
 from swarm.wire.orders import Assignment, InputRef
 
 TIMER_TIMEOUT: Final = 1
@@ -70,15 +64,12 @@ class Dispatcher:
         self._timers: Final = timers
         self._effects: Final = effects
         self.slots: Final = slots
-        self.durations: Final = Durations(config.names_max, config.pipeline_task_max_s)
         self.sent: dict[int, Run] = {}
         self.interrupted: list[int] = []  # orders of runs that were taken from executors, and start only once
         self.share = 1.0
         self._handle = 0
         self._awaited: dict[str, float] = {}  # resources that runs wait for, during a pass
         self._has_taken_units = False
-        self._thirsty: list[Executor] = []
-        self._touched: list[Executor] = []
         self._failed_start_count = 0
         self.start_after = 0.0
         self.spawn_count = 0
@@ -92,15 +83,6 @@ class Dispatcher:
     def make_ready(self, run: Run) -> None:
         """All objects of the run are here: let it start when its turn comes."""
         self.slots.lane_of(run).push(run, self._runs)
-
-    def pass_on(self, run: Run, outputs: list[Output]) -> None:
-        """A run has succeeded and is still in its queue: note the input of one that was given behind it."""
-        queue = self.slots.executors[run.executor].queue
-        at = 1 if queue[0] == run.handle else queue.index(run.handle) + 1
-        follower = self.sent.get(queue[at]) if at < len(queue) else None
-        if follower is not None and follower.source == run.handle:
-            follower.source = 0
-            follower.digests = [digest or outputs[0].digest for digest in follower.digests]
 
     def unready(self, run: Run) -> None:
         """Take a READY run out of those that may start; the caller gives it its next state."""
@@ -123,44 +105,57 @@ class Dispatcher:
             self.advance(executor, now)
 
     def withdraw(self, run: Run, reason: str) -> None:
-        """Take an unwanted run from its executor: killed if it may have effects, else recalled as a ghost."""
+        """Take an unwanted run from its executor: killed if it surely runs and may have effects."""
         executor = self.slots.executors[run.executor]
-        if run.state is RunState.RUNNING and not run.is_withdrawn:
+        # In a piece it may have ended, like many behind it. The recall brings their results.
+        if len(executor.queue) == 1 and not run.is_withdrawn:
             self.detach(run)
             self.kill(executor, reason)
-        else:
-            if run.is_withdrawn:
-                self._clear_due(executor)
-            handle = run.handle
-            self._unsend(run)
-            executor.has_ghosts = True
-            self._recall(executor, [handle])
+            return
+        if run.state is RunState.RUNNING:
+            self._clear_due(executor)
+        handle = run.handle
+        executor.ghosts[handle] = Ghost(run, reason)
+        self._unsend(run)
+        self._recall(executor, [handle])
+
+    def end_ghost(self, number: int, handle: int, now: float) -> bool:
+        """Take that a task has ended which is no run; return whether it was a cancelled one of a piece."""
+        executor = self.slots.find(number)
+        if executor is None or handle not in executor.ghosts or executor.ghosts[handle].is_withdrawn:
+            return False
+        executor.queue.remove(handle)
+        self.drop_outputs(executor.ghosts.pop(handle).assignment)
+        self.advance(executor, now)
+        return True
 
     def advance(self, executor: Executor, now: float) -> None:
         """The first run of a busy executor has ended: the next one runs now, or none."""
-        self._go_on(executor, now)
-        if executor.state is ExecutorState.BUSY and len(executor.queue) <= executor.depth // 2:
-            self._mark_thirsty(executor)
-
-    def _go_on(self, executor: Executor, now: float) -> None:
         if not executor.queue:
-            executor.begun = None
-            self._clear_due(executor)
-            if executor.units or executor.lane == PROCESS_LANE:
-                self.kill(executor, "its task held resources" if executor.units else "its process has ended")
-                return
-            self.slots.to_idle(executor, now)
-            self._watch_idle(now)
+            self._end_queue(executor, now)
             return
         run = self.sent.get(executor.queue[0])
         if run is None:
             self._clear_due(executor)
             if executor.recall_count == 0:
-                self.kill(executor, "what comes next was cancelled")
-            return
-        if run.state is RunState.SENT:
+                ghost = executor.ghosts[executor.queue[0]]
+                executor.begun = ghost.assignment
+                self.kill(executor, ghost.reason or "its task was given back")
+        elif run.state is RunState.SENT:
             self._clear_due(executor)
             self._begin(executor, run, now)
+
+    def _end_queue(self, executor: Executor, now: float) -> None:
+        executor.begun = None
+        self._clear_due(executor)
+        if executor.units or executor.lane == PROCESS_LANE:
+            self.kill(executor, "its task held resources" if executor.units else "its process has ended")
+            return
+        piece = executor.piece
+        if piece is not None and 2 * (now - executor.given_at) < self._config.pipeline_stall_s:
+            piece.most = min(2 * piece.most, self._config.pipeline_max)
+        self.slots.to_idle(executor, now)
+        self._watch_idle(now)
 
     def restart(self, run: Run, reason: str) -> None:
         """Kill the executor of a run whose input changed under it; the run is ready again."""
@@ -193,7 +188,8 @@ class Dispatcher:
         del self.sent[run.handle]
         run.handle = 0
         run.executor = -1
-        run.source = 0
+        run.source_count = 0
+        run.readers.clear()
 
     def _take_back(self, run: Run, may_have_begun: bool) -> None:
         self._unsend(run)
@@ -241,7 +237,7 @@ class Dispatcher:
         blamed: Run | None = None
         if len(executor.queue) == 1:
             blamed = self.sent.get(executor.queue[0])
-        if blamed is not None and blamed.source != 0:
+        if blamed is not None and blamed.source_count != 0:
             blamed = None  # it lacked its input
         if blamed is not None:
             self.detach(blamed)
@@ -258,21 +254,26 @@ class Dispatcher:
         return blamed
 
     def recall_stalled(self, now: float) -> None:
-        """Recall what waits behind a first task that takes long."""
-        is_wanted = False
+        """Recall the rest of the pieces that take long."""
+        stall_s = self._config.pipeline_stall_s
+        soonest = math.inf
         for executor in self.slots.all():
             if len(executor.queue) < 2:
                 continue
-            is_wanted = True
-            if now - executor.head_since >= self._config.pipeline_stall_s:
+            if now >= executor.given_at + stall_s:
+                executor.given_at = now
                 self.recall_followers(executor)
-        if is_wanted:
-            self._timers.set(TIMER_STALL, b"", now + self._config.pipeline_stall_s)
+            soonest = min(soonest, executor.given_at + stall_s)
+        if soonest < math.inf:
+            self._timers.set(TIMER_STALL, b"", soonest)
 
     def recall_followers(self, executor: Executor) -> None:
         """Recall what an executor holds behind its first task, unless a recall is under way."""
         if len(executor.queue) > 1 and executor.recall_count == 0:
             self._recall(executor, executor.queue[1:])
+            if executor.piece is not None:
+                executor.piece.most = 1
+                executor.piece = None
 
     def shift(self, executor: Executor, seconds: float) -> None:
         """Take that the first task of a busy executor stood still for so long, which counts for no limit."""
@@ -298,28 +299,31 @@ class Dispatcher:
         """Tasks that an executor had not begun are back: ready again, unless they were cancelled."""
         if executor.recall_count > 0:
             executor.recall_count -= 1
-        if executor.has_ghosts and executor.begun is not None and executor.queue == handles:
+        if executor.ghosts and executor.begun is not None and executor.queue == handles:
             self.drop_outputs(executor.begun)  # a withdrawn command may have succeeded meanwhile
         self.take_back(executor, handles, now)
 
     def take_back(self, executor: Executor, handles: list[int], now: float) -> None:
         """Take tasks out of the queue of an executor that does not run them."""
+        held = dict.fromkeys(executor.queue, True)
         for handle in handles:
-            if handle not in executor.queue:
+            if not held.pop(handle, False):
                 continue
-            executor.queue.remove(handle)
             run = self.sent.get(handle)
-            if run is not None:
+            if run is None:
+                del executor.ghosts[handle]
+            else:
                 self.taken_back_count += 1
                 self._take_back(run, may_have_begun=False)
-        executor.has_ghosts = False
-        for handle in executor.queue:
-            if handle not in self.sent:
-                executor.has_ghosts = True
+        executor.queue = list(held)
         if executor.state is ExecutorState.BUSY:
-            self._go_on(executor, now)
+            self.advance(executor, now)
 
     def _recall(self, executor: Executor, handles: list[int]) -> None:
+        last = self._effects[-1] if self._effects else None
+        if isinstance(last, RecallTasks) and last.executor == executor.number and not last.is_begun:
+            last.handles.extend(handles)  # a job that ends has all runs of a piece dropped in a row
+            return
         executor.recall_count += 1
         self._effects.append(RecallTasks(executor.number, handles))
 
@@ -345,6 +349,7 @@ class Dispatcher:
             if run is not None:
                 self._take_back(run, may_have_begun=True)
         executor.queue.clear()
+        executor.ghosts.clear()
 
     def _delay_starts(self, now: float) -> None:
         exponent = min(self._failed_start_count, 30)
@@ -356,7 +361,7 @@ class Dispatcher:
     # The pass
 
     def run_pass(self, now: float) -> None:
-        """Start what can start, give tiny runs ahead, start executors; append the effects."""
+        """Start what can start, and start executors; append the effects."""
         for lane in self.slots.lanes:
             self._start(lane, now)
         while self._has_taken_units:  # the first run of an earlier lane may be passed by now
@@ -364,14 +369,6 @@ class Dispatcher:
             self._end_passing_by()
             for lane in self.slots.lanes:
                 self._start(lane, now)
-        if self._thirsty:
-            self._fill(now)
-            # The first ready run may have been waiting for memory and now shares that of another.
-            self._start(self.slots.lanes[WORK_LANE], now)
-        for executor in self._touched:
-            self._effects.append(RunTasks(executor.number, executor.outbox))
-            executor.outbox = []
-        self._touched.clear()
         for lane in self.slots.lanes:
             if lane.ready_count > 0 and now >= self.start_after:
                 self._spawn(lane)
@@ -400,11 +397,27 @@ class Dispatcher:
             slots.occupy(executor, run)
             if executor.units:
                 self._has_taken_units = True
-            self._give(executor, run)
-            self._begin(executor, run, now)
-            if self._is_tiny(run):
-                executor.is_tiny = True
-                self._mark_thirsty(executor)
+            self._give_piece(executor, run, now)
+
+    def _give_piece(self, executor: Executor, first: Run, now: float) -> None:
+        """Give an executor a run that has left its lane, and what can follow it."""
+        # The start of an executor may take long, and a task that waits for it may be withdrawn.
+        rest = rest_of_piece(first, self._runs, self._table) if executor.start_s >= 0 else []
+        tasks = [self._give(executor, first)]
+        self._begin(executor, first, now)
+        for run, sources in rest:
+            if run.state is RunState.READY:
+                self.unready(run)
+            run.state = RunState.SENT
+            run.source_count = len(sources)
+            tasks.append(self._give(executor, run))
+            for source in sources:
+                source.readers.append(run.handle)
+        executor.piece, executor.given_at = first.piece, now
+        self.ahead_count += len(rest)
+        self._effects.append(RunTasks(executor.number, tasks))
+        if rest and not self._timers.is_set(TIMER_STALL, b""):
+            self._timers.set(TIMER_STALL, b"", now + self._config.pipeline_stall_s)
 
     def _lacks_units(self, resources: Resources) -> bool:
         """Return whether a run has to wait for units, also because an earlier one waits for the same ones.
@@ -417,61 +430,6 @@ class Dispatcher:
         if is_lacking:
             self._awaited.update(resources)
         return is_lacking
-
-    def _fill(self, now: float) -> None:
-        lane = self.slots.lanes[WORK_LANE]
-        share = fair_share(lane.ready_count, self.slots.slot_count)
-        for executor in self._thirsty:
-            executor.is_thirsty = False
-            is_open = executor.state is ExecutorState.BUSY and executor.is_tiny and executor.lane == WORK_LANE
-            if is_open and not executor.has_ghosts and executor.recall_count == 0:
-                self._fill_one(executor, lane, share)
-                if len(executor.queue) > 1 and not self._timers.is_set(TIMER_STALL, b""):
-                    self._timers.set(TIMER_STALL, b"", now + self._config.pipeline_stall_s)
-        self._thirsty.clear()
-
-    def _fill_one(self, executor: Executor, lane: Lane, count: int) -> None:
-        while count > 0 or lane.ready_count == 0:
-            last = self.sent[executor.queue[-1]]
-            first = lane.first(self._runs) if lane.ready_count > 0 else None
-            follower = self._follower_of(last)
-            is_following = follower is not None and (first is None or follower.order < first.order)
-            run = follower if is_following else first
-            if run is None or not self._may_queue(executor, run):
-                return
-            if is_following:
-                run.source = last.handle
-            else:
-                lane.pop()
-                count -= 1
-            self._give_ahead(executor, run)
-
-    def _follower_of(self, run: Run) -> Run | None:
-        """Return the first run that waits for the output of this one, if it waits for nothing else."""
-        made = run.assignment
-        entry = self._table.find((made.job, made.task, 0))
-        if entry is None or not entry.waiters or made.output_count != 1 or made.kind == KIND_COMPARISON:
-            return None
-        order = next(iter(entry.waiters))
-        follower = self._runs.get(order)
-        if follower is None or follower.state is not RunState.WAITING or follower.missing_count != 1:
-            return None
-        function = follower.assignment.function
-        is_input = entry.users[order].digest is None and (function is None or function.task != made.task)
-        return follower if is_input and follower.checkpoint is None else None
-
-    def _may_queue(self, executor: Executor, run: Run) -> bool:
-        if not self._is_tiny(run) or run.assignment.memory_bytes != executor.memory_bytes:
-            return False
-        if run.environment != executor.environment:
-            return False
-        executor.depth = self.durations.depth(run.assignment, self._config.pipeline_max)
-        return len(executor.queue) < executor.depth
-
-    def _give_ahead(self, executor: Executor, run: Run) -> None:
-        run.state = RunState.SENT
-        self.ahead_count += 1
-        self._give(executor, run)
 
     def _spawn(self, lane: Lane) -> None:
         run = lane.first(self._runs)
@@ -506,17 +464,8 @@ class Dispatcher:
         for executor in misfits[: max(0, wanted)]:
             self.kill(executor, "its place is wanted for another environment")
 
-    def _is_tiny(self, run: Run) -> bool:
-        is_shared = not (run.is_alone or run.assignment.resources or run.assignment.pin)
-        return run.width == 1 and is_shared and self.durations.is_tiny(run.assignment)
-
-    def _mark_thirsty(self, executor: Executor) -> None:
-        if executor.is_tiny and not executor.is_thirsty:
-            executor.is_thirsty = True
-            self._thirsty.append(executor)
-
-    def _give(self, executor: Executor, run: Run) -> None:
-        """Put the task into the executor's queue and outbox, with its inputs as they are now."""
+    def _give(self, executor: Executor, run: Run) -> ExecutorTask:
+        """Put a run into the executor's queue, and return its task, with its inputs as they are now."""
         self._handle += 1
         self.start_count += 1
         assignment = run.assignment
@@ -537,9 +486,7 @@ class Dispatcher:
             if len(digests) < run.input_count:
                 digests.append(value.digest)
         run.digests = digests
-        if not executor.outbox:
-            self._touched.append(executor)
-        task = ExecutorTask(
+        return ExecutorTask(
             run.handle,
             assignment.job,
             assignment.task,
@@ -558,14 +505,14 @@ class Dispatcher:
             run.restored(),
             assignment.signature,
             assignment.digest_key,
+            assignment.timeout_s > 0,
         )
-        executor.outbox.append(task)
 
     def _input_value(self, run: Run, index: int) -> InputValue:
         name = run.names[index]
         entry = self._table.find(name)
         assert entry is not None, "the objects of a run are in the table"
-        if run.source != 0 and run.order in entry.waiters:
+        if run.source_count != 0 and run.order in entry.waiters:
             return InputValue(name, b"", 0, None)
         assert entry.is_present, "a run that is given away has its objects"
         return InputValue(name, entry.digest, entry.encoding, entry.data)

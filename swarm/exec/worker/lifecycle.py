@@ -26,7 +26,7 @@ from swarm.exec.worker.pinned_runs import INTERRUPTED, PinnedRuns
 from swarm.exec.worker.reports import ExecCounts, add_times, completion_of
 from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
-from swarm.exec.worker.states import Run, RunState
+from swarm.exec.worker.states import Piece, Run, RunState
 from swarm.wire.facts import Completion, Failure, Output, node_lost
 from swarm.wire.messages import ENCODING_STACK, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment
@@ -77,8 +77,8 @@ class Lifecycle:
         self.wall_offset_s = 0.0
         self.own_jobs: list[JobId] = []
 
-    def admit(self, assignment: Assignment, now: float) -> None:
-        """Make a run of an assignment, unless it is a duplicate or cannot run here."""
+    def admit(self, assignment: Assignment, piece: Piece | None, now: float) -> None:
+        """Make a run of an assignment at the end of a piece, unless it is a duplicate or cannot run here."""
         job = assignment.job
         if self._runs.find(job, assignment.task, assignment.attempt) is not None:
             self._counts.repeated += 1
@@ -93,10 +93,8 @@ class Lifecycle:
             return
         width = 0 if assignment.kind == KIND_PROCESS else self._slots.width_of(assignment.cpus)
         is_full = len(self._runs) >= self._config.attempts_max
-        if self._holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
-            self.give_back(key)
-            return
-        if self._follows_writer(assignment):
+        is_unable = self._holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources)
+        if is_unable or self._follows_writer(assignment):
             self.give_back(key)
             return
         input_count = len(assignment.inputs)
@@ -113,6 +111,8 @@ class Lifecycle:
         self._order += 1
         run = Run(self._order, assignment, width, job in self.own_jobs)
         run.input_count = input_count
+        if piece is not None:
+            run.piece, piece.last = piece, run.order
         self._runs.add(run)
         if assignment.pin:
             self._pinned.add(assignment)

@@ -7,7 +7,7 @@ from typing import Final, final
 from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.ids import object_path, short
 from swarm.exec.worker.function_table import RecentFunctions
-from swarm.wire.executor_frames import RUN, pack_executor_frame
+from swarm.wire.executor_frames import PIECE, RUN, pack_executor_frame
 from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 
 
@@ -30,6 +30,9 @@ class RunFrames:
     def pack(self, tasks: list[ExecutorTask]) -> tuple[bytes, list[int]]:
         """Return the frames of the tasks, and their handles."""
         frames = [pack_executor_frame(self._frame_of(task)) for task in tasks]
+        if len(tasks) > 1:
+            is_timed = any([task.is_timed for task in tasks])
+            frames.insert(0, pack_executor_frame([PIECE, tasks[-1].handle, is_timed]))
         return b"".join(frames), [task.handle for task in tasks]
 
     def _frame_of(self, task: ExecutorTask) -> list[object]:
@@ -47,7 +50,7 @@ class RunFrames:
             task.name,
             None if task.function is None else self._function_field(task.function),
             task.payload,
-            [_input_field(value) if value.digest else None for value in task.inputs],
+            [_input_field(value) if value.digest else object_path(value.name) for value in task.inputs],
             task.output_count,
             self._stem + str(task.task),
             task.memory_bytes,

@@ -346,5 +346,5 @@ class Slots:
                 self.units.give_up(executor.number, name)
         executor.width = 0
         executor.memory_bytes = 0
-        executor.is_tiny = False
-        executor.has_ghosts = False
+        executor.piece = None
+        executor.ghosts.clear()

@@ -8,9 +8,9 @@ A *run* is one attempt of a task on this node. Who moves it, and when::
     WAITING   READY     the last missing object came
     READY     WAITING   an input was replaced by other content, or its file went away
     READY     RUNNING   dispatch: given to an idle executor
-    READY     SENT      dispatch: given to an executor ahead of time
-    WAITING   SENT      dispatch: given behind the run that makes the one object it waits for
-    SENT      WAITING   as to READY, when that object has not come
+    READY     SENT      dispatch: given to an executor behind the first of its piece
+    WAITING   SENT      dispatch: likewise, behind the runs that make all that it waits for
+    SENT      WAITING   as to READY, when one of those objects has not come
     SENT      RUNNING   the task before it ended
     SENT      READY     its executor was killed or died, or gave it back unbegun
     RUNNING   READY     its executor was killed for something else, or died with more than one task
@@ -31,7 +31,6 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final, final
 
-from swarm.core.effects import ExecutorTask
 from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
@@ -65,6 +64,22 @@ class ExecutorState(Enum):
 
 
 @final
+class Piece:
+    """Runs that came one after another, and are meant for one executor.
+
+    Attributes:
+        last: the order of the last of them.
+        most: how many of them an executor gets at once. That falls if they take longer than expected.
+    """
+
+    __slots__ = ("last", "most")
+
+    def __init__(self, most: int) -> None:
+        self.last = 0
+        self.most = most
+
+
+@final
 class Run:
     """One attempt of a task on this node.
 
@@ -82,7 +97,9 @@ class Run:
         slot: likewise, of the last one that did.
         fetch_began, fetch_ended: when it began to wait for objects, and when the last download came, or 0.
         digests: of the inputs as they were when it was given to an executor.
-        source: handle of the run before it in its executor, while it lacks that one's output, else 0.
+        piece: None if it was ordered by itself.
+        source_count: runs before it in its executor whose outputs it still lacks.
+        readers: handles of the runs behind it in its executor that read its outputs.
         is_alone: it was in the queue of an executor that died and shares none again, so that the next
             death finds the right one.
         is_withdrawn, may_race: it was given back and can have no effect; it may go on all the same.
@@ -114,9 +131,11 @@ class Run:
         "names",
         "newer_head",
         "order",
+        "piece",
         "printed_bytes",
+        "readers",
         "slot",
-        "source",
+        "source_count",
         "state",
         "text_room",
         "warms_up",
@@ -145,7 +164,9 @@ class Run:
         self.handle = 0
         self.executor = -1
         self.slot = 0
-        self.source = 0
+        self.piece: Piece | None = None
+        self.source_count = 0
+        self.readers: list[int] = []
         self.fetch_began = 0.0
         self.fetch_ended = 0.0
         self.evidence = b""
@@ -171,6 +192,22 @@ class Run:
 
 
 @final
+class Ghost:
+    """A run that was dropped while an executor held it.
+
+    Attributes:
+        assignment: its order.
+        reason: why it was dropped.
+        is_withdrawn: as in `Run`.
+    """
+
+    def __init__(self, run: Run, reason: str) -> None:
+        self.assignment: Final = run.assignment
+        self.reason: Final = reason
+        self.is_withdrawn: Final = run.is_withdrawn
+
+
+@final
 class Executor:
     """A numbered place for an executor process.
 
@@ -186,11 +223,10 @@ class Executor:
         head_since, idle_since: when its first task came to the front, when it became idle.
         due: when the time limit of its first task ends, if that has one.
         known: digests of the functions it was given, in order of giving.
-        outbox: tasks given in the present pass.
         subject: its name among the timers.
-        is_tiny: all it holds are tiny tasks: more may be added.
-        depth: how many of those it is to hold.
-        has_ghosts: nothing more may be added.
+        piece: of the runs that it holds, if they have one.
+        given_at: when it was given those, or when they were last recalled for taking long.
+        ghosts: by handle, what they were, and why they were cancelled.
         recall_count: recalls that were ordered and not answered.
         is_fresh: it has run nothing, and may serve any environment of its priority.
         start_s: how long its first task waited until it had started; -1 before that.
@@ -205,24 +241,22 @@ class Executor:
         "begun",
         "beside",
         "cpus",
-        "depth",
         "due",
         "environment",
         "environment_number",
-        "has_ghosts",
+        "ghosts",
+        "given_at",
         "head_since",
         "idle_since",
         "is_fresh",
         "is_own",
-        "is_thirsty",
-        "is_tiny",
         "job",
         "known",
         "lane",
         "memory_bytes",
         "number",
-        "outbox",
         "pid",
+        "piece",
         "process",
         "queue",
         "recall_count",
@@ -252,11 +286,9 @@ class Executor:
         self.due = 0.0
         self.idle_since = 0.0
         self.known: dict[bytes, None] = {}
-        self.outbox: list[ExecutorTask] = []
-        self.is_tiny = False
-        self.depth = 1
-        self.is_thirsty = False
-        self.has_ghosts = False
+        self.piece: Piece | None = None
+        self.given_at = 0.0
+        self.ghosts: dict[int, Ghost] = {}
         self.recall_count = 0
         self.is_fresh = True
         self.start_s = -1.0

@@ -8,7 +8,7 @@
     any but DONE ──> FAILED (own error, or an input's) or CANCELLED
 
 ASSIGNED may also follow WAITING: a task whose unfinished inputs are all being made on one node is
-given to that node ahead of time (*run-ahead*) and waits there for them.
+given to that node as a *follower* (`swarm.scheduler.placement.pieces`), and waits there for them.
 
 `TRANSITIONS` lists every change, and `Job.transition` alone makes them.
 """

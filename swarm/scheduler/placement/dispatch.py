@@ -2,9 +2,9 @@
 
 A pass fills the windows of all nodes (`workers`), job by job in the order of `shares`. Tasks for which
 the choice of a node matters follow a plan (`planning`); the others go to a node with room
-(`node_choice`). A task may be followed on the same node by the dependent that waits for it alone (run-ahead):
-a chain then runs at the speed of one node's pipes. When a node stands idle and nothing is ready, the longest
-queue gives back what it has not started. The commands of a map have rules of their own (`maps`).
+(`node_choice`). The orders for a node are then cut into `pieces`. When a node stands idle and nothing is
+ready, the longest queue gives back what it has not started. The commands of a map have their own rules
+(`maps`).
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ from swarm.scheduler.placement.node_choice import (
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
+from swarm.scheduler.placement.pieces import Member
 from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
@@ -124,6 +125,7 @@ class Dispatcher:
         self.stores_results = False  # see ASSIGN
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
+        self._members: Final[dict[NodeId, list[Member]]] = {}  # one for each of those rows
         self._own: Final[dict[NodeId, dict[JobId, bool]]] = {}  # see ASSIGN
         self._bring: dict[NodeId, list[object]] = {}
         self._cancel: dict[NodeId, list[object]] = {}
@@ -135,7 +137,7 @@ class Dispatcher:
         self._cuts_until = -math.inf
         self._can_all_copy = True
         self.shares: Final = Shares(config, self.estimates)
-        self.batching: Final = self.shares.batching
+        self.pieces: Final = self.shares.pieces
         self.locality: Final = Locality(config.bandwidth_bytes_s)
         self.maps: Final = Maps(config, self.experience.links)
         self.nesting: Final = Nesting()
@@ -173,6 +175,7 @@ class Dispatcher:
         self._fitting = {}
         for orders in (self._assign, self._bring, self._cancel, self._release):
             orders.pop(node, None)
+        self._members.pop(node, None)
         self.planner.fetcher.orders.pop(node, None)
         self.planner.transfers.forget_node(node, self.now)
         self._listed = [worker for worker in self._listed if worker.node != node]
@@ -338,7 +341,7 @@ class Dispatcher:
             if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
                 continue
             if job.meta.has_commands and self.maps.covers(
-                job, task, workers, self.batching.covers(job, task), now
+                job, task, workers, self.pieces.is_large_mesh() and self.pieces.extra_s(job, task) > 0, now
             ):
                 if not self._place_command(job, task, workers, now):
                     break
@@ -385,7 +388,7 @@ class Dispatcher:
         )
         if worker is not None:
             task = self.maps.nearest(job, task, worker, workers, now)
-            self.batching.note_chosen(worker, job, task, now)
+            self.pieces.note_chosen(worker, job, task, 0.0, now)
             self._start(job, task, worker, True)
             return True
         if task.why != WHY_AWAITS_NODE:
@@ -438,10 +441,10 @@ class Dispatcher:
     def choose(self, job: Job, task: Task, able: list[Worker], now: float) -> Worker | None:
         """Return the one of these nodes that is to run a task now, None if none admits it and has room."""
         admitting = self.nesting.admitting(job, task, able)
-        is_batched = self.batching.covers(job, task)
-        worker = choose_worker(job, task, admitting, self.estimates, self._config, now, is_batched)
-        if worker is not None and (is_batched or job.meta.has_commands):
-            self.batching.note_chosen(worker, job, task, now)
+        extra_s = self.pieces.extra_s(job, task)
+        worker = choose_worker(job, task, admitting, self.estimates, self._config, now, extra_s)
+        if worker is not None and (extra_s or job.meta.has_commands):
+            self.pieces.note_chosen(worker, job, task, extra_s, now)
         return worker or self.nesting.lender(job, task, able)
 
     def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
@@ -516,7 +519,8 @@ class Dispatcher:
             return
         self.shares.note_given(task.spec.options)
         self.give(job, task, worker, False, is_planned)  # a plan may leave other nodes idle on purpose
-        self._run_ahead(job, task, worker)
+        if task.dependents:
+            self._give_followers(job, task, worker)
 
     def _has_room(self, task: Task, workers: list[Worker]) -> bool:
         """Return whether some node would take a task of this kind."""
@@ -599,7 +603,7 @@ class Dispatcher:
             row = order.to_wire()
         if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
             refer_to_payload(row, task.part, order.payload)
-        self._assign.setdefault(worker.node, []).append(row)
+        self._order(worker, row, self.pieces.member(job, task, given, is_ahead))
         if job.client.is_attached and worker.node in job.client.home:
             self._own.setdefault(worker.node, {})[job.job] = True
 
@@ -631,19 +635,24 @@ class Dispatcher:
         if task.spec.options.environment:  # it gets the inputs of the task too
             self._describe_groups(job, task, worker.node)
         order = make_comparison(job, task, attempt, worker.node, votes)
-        self._assign.setdefault(worker.node, []).append(order.to_wire())
+        self._order(worker, order.to_wire(), Member())
         return attempt
+
+    def _order(self, worker: Worker, row: list[object], member: Member) -> None:
+        self._assign.setdefault(worker.node, []).append(row)
+        self._members.setdefault(worker.node, []).append(member)
 
     def _describe_groups(self, job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -> None:
         if job.groups.by_task and (rows := describe_groups(job, task, node, most)):
             self._bring.setdefault(node, []).extend(rows)
 
-    def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
+    def _give_followers(self, job: Job, task: Task, worker: Worker) -> None:
         # What is made again may come out otherwise, and must not meet what was built on it before. Where
         # runs have differed, a node may have an earlier result, and would take it for the awaited one.
         # The run of a command may not count, which only its review can tell.
         if task.spec.kind == KIND_PROGRAM and task.spec.options.environment:
             return
+        extra_s = self.pieces.extra_s(job, task)
         while (
             not worker.quarantine and task.lost is None and not job.counters.unsure and not job.meta.has_steps
         ):
@@ -654,7 +663,7 @@ class Dispatcher:
                 return
             estimate_s = self.estimates.task_s(follower)
             if not self.estimates.is_measured(follower) or not worker.has_room(
-                follower.spec.options, estimate_s, True, self._config
+                follower.spec.options, estimate_s, True, self._config, extra_s
             ):
                 return
             follower.why = WHY_FOLLOWS
@@ -795,20 +804,34 @@ class Dispatcher:
         _flush(self._cancel, CANCEL_ATTEMPTS, effects)
         _flush(self._bring, OBJECT_GIVE, effects)
         for node, rows in self._assign.items():
-            pause_s = self.batching.take_report_pause_s(node)
-            is_told = self.stores_results or pause_s > 0
-            for batch in cut_rows(rows):
-                body: list[object] = [batch, self.stores_results, pause_s] if is_told else [batch]
-                if node in self._own:
-                    body = [batch, self.stores_results, pause_s, list(self._own[node])]
-                effects.append(Message(node, ASSIGN, body))
+            effects.extend(self._assignments(self.workers[node], rows))
         self._assign.clear()
+        self._members.clear()
         self._own.clear()
         for node, rows in self.planner.fetcher.orders.items():
             effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])
         self.planner.fetcher.orders.clear()
         _flush(self._release, RELEASE_OBJECTS, effects)
         return effects
+
+    def _assignments(self, worker: Worker, rows: list[object]) -> list[Message]:
+        """Return the messages that give a node its new tasks, cut into pieces."""
+        node = worker.node
+        pause_s = self.pieces.take_report_pause_s(node)
+        own = list(self._own[node]) if node in self._own else []
+        all_cuts = self.pieces.cut(worker, self._members[node]) if len(rows) > 1 else [0]
+        messages: list[Message] = []
+        first = 0
+        for batch in cut_rows(rows):
+            body: list[object] = [batch]
+            if len(all_cuts) < len(rows):
+                cuts = [at - first for at in all_cuts if first <= at < first + len(batch)]
+                body += [self.stores_results, pause_s, own, cuts]
+            elif self.stores_results or pause_s or own:
+                body += [self.stores_results, pause_s, own]
+            messages.append(Message(node, ASSIGN, body))
+            first += len(batch)
+        return messages
 
 
 def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:

@@ -124,7 +124,7 @@ class Maps:
             depth = (
                 min(2 + int(QUEUE_S / run_s), DEPTH_MAX) if may_queue and worker.node in times.by_node else 0
             )
-            if worker.has_room(options, run_s * worker.speed, False, self._config, False, depth):
+            if worker.has_room(options, run_s * worker.speed, False, self._config, 0.0, depth):
                 end_s = max(times.free_in_s(worker, now)[0], times.fetch_s(worker, task))
                 end_s += run_s + times.return_s(worker)
                 order = end_s * (1.0 + worker.reluctance) * (ALIKE if worker.node in job.client.home else 1.0)
@@ -184,7 +184,7 @@ class Maps:
         return count >= new_task_count(job)
 
     def _is_free(self, worker: Worker, task: Task) -> bool:
-        return worker.has_room(task.spec.options, 0.0, False, self._config, False, 0)
+        return worker.has_room(task.spec.options, 0.0, False, self._config, 0.0, 0)
 
     def stop_losers(self, job: Job, workers: dict[NodeId, Worker], now: float) -> list[Effect]:
         """After a pass, stop the commands that race for a task which has ended."""

@@ -53,7 +53,7 @@ def choose_worker(
     estimates: Estimates,
     config: SchedulerConfig,
     now: float,
-    is_batched: bool = False,
+    extra_s: float = 0.0,
 ) -> Worker | None:
     """Return the node that would finish a READY task first, None when none has room.
 
@@ -64,7 +64,7 @@ def choose_worker(
         estimates: durations by task name.
         config: window and bandwidth.
         now: seconds.
-        is_batched: whether the window is wider; see `batching`.
+        extra_s: how much wider the window may be; see `pieces`.
 
     Nodes that lately did not get objects from the only holders of an input are chosen when no other fits,
     and so are those on which the task has failed and nothing has succeeded since some other tasks failed too.
@@ -81,7 +81,7 @@ def choose_worker(
             break
     if task.failed_on is not None:
         others = [worker for worker in workers if worker.node not in task.failed_on]
-        elsewhere = _earliest(job, task, others, estimates, config, is_batched)
+        elsewhere = _earliest(job, task, others, estimates, config, extra_s)
         if elsewhere is not None:
             return elsewhere
         if _has_fitting(others, task.spec.options):
@@ -95,7 +95,7 @@ def choose_worker(
                 for one in workers
                 if one.node not in task.failed_on or (one.failing < is_dubious and not is_early)
             ]
-    return _earliest(job, task, workers, estimates, config, is_batched)
+    return _earliest(job, task, workers, estimates, config, extra_s)
 
 
 def is_refused_by_all(task: Task, workers: list[Worker]) -> bool:
@@ -173,7 +173,7 @@ def _earliest(
     workers: list[Worker],
     estimates: Estimates,
     config: SchedulerConfig,
-    is_batched: bool,
+    extra_s: float,
 ) -> Worker | None:
     """Return the node with room that would finish a task first, None when none has room."""
     options = task.spec.options
@@ -187,9 +187,7 @@ def _earliest(
     best: Worker | None = None
     best_finish = 0.0
     for worker in workers:
-        if not worker.has_room(options, estimate_s, is_known, config, is_batched) or worker.why_unfit(
-            options
-        ):
+        if not worker.has_room(options, estimate_s, is_known, config, extra_s) or worker.why_unfit(options):
             continue
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)

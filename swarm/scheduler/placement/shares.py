@@ -28,7 +28,7 @@ from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.ranking import SPARE_PER_SLOT
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.batching import Batching
+from swarm.scheduler.placement.pieces import Pieces
 from swarm.scheduler.placement.reservations import Reservations, needs_much
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
@@ -36,7 +36,7 @@ from swarm.wire.job_part import TaskOptions
 TURN: Final = 32
 """Tasks that a job may queue before the next job has its turn. Free slots are given out one by one."""
 DEEP: Final = 1.5
-"""A queue of so many windows, which `batching` has left, is taken back even if its tasks are short."""
+"""A queue of so many windows, which `pieces` has left, is taken back even if its tasks are short."""
 
 
 @final
@@ -88,7 +88,7 @@ class Shares:
         most: how many tasks the job that `next_job` returned may give out in its turn.
         shares: the jobs that had tasks ready or running in the last pass.
         reservations: the nodes that are kept free for tasks that need much at once.
-        batching: whether a job that is alone gets deeper queues.
+        pieces: how deep the queues are, and how they are cut.
     """
 
     def __init__(self, config: SchedulerConfig, estimates: Estimates) -> None:
@@ -97,7 +97,7 @@ class Shares:
         self.most = TURN
         self.shares: dict[JobId, Share] = {}
         self.reservations: Final = Reservations()
-        self.batching: Final = Batching(estimates)
+        self.pieces: Final = Pieces(estimates, config.window_s)
         self._accounts: dict[str, Account] = {}
         self._turn = 0
         self._active: list[Share] = []
@@ -118,7 +118,7 @@ class Shares:
         self._free = slots = 0.0
         for worker in listed:
             slots += worker.slots
-        self.batching.begin(slots, len(self._active), now)
+        self.pieces.begin(slots, len(self._active), now)
         for share in self._active:
             if share.job.counters.ready > SPARE_PER_SLOT:
                 share.job.ready.slots = max(slots, 1.0)
@@ -239,8 +239,7 @@ class Shares:
             if not site.is_brisk and given.run_s <= self._config.window_s:
                 site.is_brisk = self._is_short(share.job.tasks[key[1]], worker)
         is_deep = (
-            self.batching.is_in_the_way(now)
-            and worker.backlog_s > DEEP * self._config.window_s * worker.cores
+            self.pieces.is_in_the_way(now) and worker.backlog_s > DEEP * self._config.window_s * worker.cores
         )
         site.is_brisk = site.is_brisk and not worker.is_stuck and not is_deep
         return site

@@ -108,6 +108,12 @@ class CoreOnPool:
         self.core.assign(assignments, time.monotonic())
         self._wanted.set()
 
+    def assign_piece(self, assignments: list[Assignment]) -> None:
+        """Give the core work for one executor."""
+        for order in assignments[1:]:
+            order.follows = True
+        self.assign(assignments)
+
     def value(self, task: int) -> Any:
         """Return the value of a task that ended well."""
         completion = self.completions[task]

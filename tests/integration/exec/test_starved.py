@@ -47,7 +47,7 @@ def stop(folder: str, number: int) -> int:
 def run_core(
     folder: Path, test: Callable[[CoreOnPool], Awaitable[None]], cpus: float = 1.0, stall_s: float = 0.05
 ) -> None:
-    config = ExecConfig(pipeline_task_max_s=PATIENCE_S, pipeline_stall_s=stall_s)  # tiny on any machine
+    config = ExecConfig(pipeline_stall_s=stall_s)
 
     async def main() -> None:
         async with core_on_pool(folder, cpus, config) as h:
@@ -61,7 +61,7 @@ def runs(folder: Path) -> list[int]:
 
 
 async def warm_up(h: CoreOnPool, folder: Path, executors: int = 1) -> None:
-    """Run tasks 0 to 99, after which `mark` is known to be tiny and all executors are idle."""
+    """Run tasks 0 to 99, after which all executors have started and are idle."""
     h.assign([h.assignment(task, mark, str(folder), task) for task in range(100)])
     await h.wait(lambda: len(h.completions) == 100 and len(h.pids) == executors)
 
@@ -71,7 +71,7 @@ def test_executors_that_stand_still_lose_no_task_and_no_life(tmp_path: Path) -> 
         await warm_up(h, tmp_path, 2)
         for pid in h.pids.values():
             os.kill(pid, signal.SIGSTOP)
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100, COUNT)])
+        h.assign_piece([h.assignment(task, mark, str(tmp_path), task) for task in range(100, COUNT)])
         await h.wait(lambda: h.core.statistics()["taken_back"] > 0)
         for pid in h.pids.values():
             os.kill(pid, signal.SIGCONT)
@@ -92,7 +92,9 @@ def test_an_executor_that_stands_still_keeps_only_the_task_it_runs(tmp_path: Pat
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path, 2)
         functions = {task: stop if task == stopper else mark for task in range(100, COUNT)}
-        h.assign([h.assignment(task, f, str(tmp_path), task, name="mark") for task, f in functions.items()])
+        h.assign_piece(
+            [h.assignment(task, f, str(tmp_path), task, name="mark") for task, f in functions.items()]
+        )
         await h.wait_ended(COUNT - 1)
         assert set(range(COUNT)) - set(h.completions) == {stopper}
         with trio.fail_after(PATIENCE_S):
@@ -110,9 +112,8 @@ def test_an_executor_that_stands_still_keeps_only_the_task_it_runs(tmp_path: Pat
 def test_a_task_that_waits_for_one_behind_it(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path, 2)
-        # By its name it is as tiny as the others.
         waiter, after = h.assignment(100, wait_for, str(tmp_path), 101, name="mark"), range(101, 104)
-        h.assign([waiter, *[h.assignment(task, mark, str(tmp_path), task) for task in after]])
+        h.assign_piece([waiter, *[h.assignment(task, mark, str(tmp_path), task) for task in after]])
         await h.wait_ended(104)
         assert sorted(runs(tmp_path)) == [*range(100), *after]
         assert h.core.statistics()["kills"] == 0
@@ -124,7 +125,7 @@ def test_cancelled_tasks_given_ahead_do_not_run(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path)
         os.kill(h.pids[0], signal.SIGSTOP)
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100, 110)])
+        h.assign_piece([h.assignment(task, mark, str(tmp_path), task) for task in range(100, 110)])
         await h.wait(lambda: h.core.statistics()["sent_now"] == 10)
         h.core.cancel([(JOB, task, 1) for task in range(102, 110, 2)], time.monotonic())
         h.turn()
@@ -141,7 +142,7 @@ def test_a_death_is_blamed_on_the_one_task_that_was_begun(tmp_path: Path) -> Non
         await warm_up(h, tmp_path)
         bad = h.assignment(104, leave, str(tmp_path), 104, name="mark")
         others = [h.assignment(task, mark, str(tmp_path), task) for task in range(100, 110) if task != 104]
-        h.assign([*others[:4], bad, *others[4:]])
+        h.assign_piece([*others[:4], bad, *others[4:]])
         await h.wait_ended(110)
         assert sorted(runs(tmp_path)) == list(range(110))
         failure = h.completions[104].failure

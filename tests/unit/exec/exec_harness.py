@@ -108,6 +108,13 @@ def assignment(
     )
 
 
+def piece(*assignments: Assignment) -> list[Assignment]:
+    """The same orders, cut into one piece."""
+    for order in assignments[1:]:
+        order.follows = True
+    return list(assignments)
+
+
 class FakeNode:
     """The core, its executors and its store."""
 
@@ -126,7 +133,6 @@ class FakeNode:
         self.queues: dict[int, list[ExecutorTask]] = {}
         self.functions: dict[int, set[bytes]] = {}
         self.environments: dict[int, bytes] = {}
-        self.sources: dict[int, int] = {}  # handles of tasks that use the output of the one before
         self.dying: list[int] = []
         self.begun_count = (
             1  # tasks of each queue that an executor has begun, by the time it is recalled from
@@ -210,8 +216,7 @@ class FakeNode:
         assert self.environments.setdefault(executor, task.environment) == task.environment
         for value in task.inputs:
             if not value.digest:
-                assert value.name == (task.job, self.queues[executor][-1].task, 0)
-                self.sources[task.handle] = self.queues[executor][-1].handle
+                assert value.name[:2] in [(earlier.job, earlier.task) for earlier in self.queues[executor]]
             elif value.data is None:
                 assert self.files[value.name] == value.digest
             else:
@@ -259,14 +264,17 @@ class FakeNode:
     def finish(self, executor: int, *outputs: Output, duration_s: float = 0.001) -> ExecutorTask:
         """The first task of an executor ends well."""
         task = self.queues[executor].pop(0)
+        if self.core._slots.executors[executor].start_s < 0:
+            self.core.on_executor_started(executor, self.now)
         results = list(outputs) or [output_of(f"{task.task}")]
         for index, output in enumerate(results):
             if output.data is None:
                 self.files[(task.job, task.task, index)] = output.digest
-        for follower in self.queues[executor][:1]:
+        for follower in self.queues[executor] if len(results) == task.output_count else []:
             for index, value in enumerate(follower.inputs):
-                if not value.digest and self.sources[follower.handle] == task.handle:
-                    follower.inputs[index] = InputValue(value.name, results[0].digest, 0, results[0].data)
+                if not value.digest and value.name[1] == task.task:
+                    made = results[value.name[2]]
+                    follower.inputs[index] = InputValue(value.name, made.digest, 0, made.data)
         self.core.on_task_done(executor, task.handle, results, duration_s, self.now)
         self.pump()
         return task

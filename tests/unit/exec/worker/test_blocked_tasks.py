@@ -10,7 +10,7 @@ from swarm.exec.worker.frames import take_executor_frame
 from swarm.node.reports import inventory_of, report_rows
 from swarm.wire.executor_frames import BESIDE
 from swarm.wire.messages import ERROR_NODE, TASKS_BESIDE
-from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
+from tests.unit.exec.exec_harness import JOB, FakeNode, assignment, piece
 
 
 def test_who_waits_leaves_its_core_to_another() -> None:
@@ -64,7 +64,7 @@ def test_what_was_given_ahead_of_a_task_that_waits_runs_elsewhere() -> None:
     node.assign(assignment(0, name="tiny"))
     node.start_executors()
     node.finish(0)
-    node.assign(*[assignment(task, name="tiny") for task in (1, 2, 3)])
+    node.assign(*piece(*[assignment(task, name="tiny") for task in (1, 2, 3)]))
     assert node.running() == {0: [1, 2, 3]}
     node.wait_for_others(0)
     node.start_executors()
@@ -166,7 +166,7 @@ def test_what_waits_behind_a_task_that_waits_is_recalled_after_an_earlier_recall
     node.assign(assignment(0, name="tiny"))
     node.start_executors()
     node.finish(0)
-    node.assign(*[assignment(task, name="tiny") for task in (1, 2, 3)])
+    node.assign(*piece(*[assignment(task, name="tiny") for task in (1, 2, 3)]))
     node.answers_at_once = False
     node.cancel((JOB, 3, 1))
     node.wait_for_others(0)

@@ -25,6 +25,7 @@ from tests.unit.exec.exec_harness import (
     assignment,
     held,
     output_of,
+    piece,
     promised,
 )
 
@@ -69,11 +70,11 @@ def test_ready_tasks_start_in_order_of_assignment() -> None:
 
 def test_a_chain_runs_without_a_word_from_the_leader() -> None:
     node = FakeNode(cpus=1.0)
-    node.assign(assignment(1), *[assignment(task, [promised(task - 1)]) for task in range(2, 6)])
+    node.assign(*piece(assignment(1), *[assignment(task, [promised(task - 1)]) for task in range(2, 6)]))
     assert node.core.statistics()["ready_now"] == 1
     node.start_executors()
     for task in range(1, 6):
-        assert node.running() == {0: [1] if task == 1 else list(range(task, 6))}  # once known to be tiny
+        assert node.running() == {0: [1] if task == 1 else list(range(task, 6))}  # once it has started
         node.finish(0)
     assert [completion.task for completion in node.completions] == [1, 2, 3, 4, 5]
     assert node.completions[1].inputs_digest == digest_of_inputs([digest_of(b"1")])
@@ -434,7 +435,6 @@ def test_time_does_not_go_back() -> None:
         {"pipeline_max": 0},
         {"bytes_max": -1},
         {"executor_idle_s": 0.0},
-        {"pipeline_task_max_s": -0.1},
         {"respawn_min_s": 5.0, "respawn_max_s": 1.0},
     ],
 )

@@ -14,6 +14,7 @@ from tests.unit.exec.exec_harness import (
     brought,
     held,
     output_of,
+    piece,
     promised,
 )
 
@@ -195,7 +196,7 @@ def test_a_result_that_replaces_the_input_of_the_next_in_the_queue() -> None:
     node.assign(assignment(1))
     node.start_executors()
     node.finish(0, output_of("first", on_disk=True))
-    node.assign(assignment(1, attempt=2), assignment(2, [promised(1)]))
+    node.assign(*piece(assignment(1, attempt=2), assignment(2, [promised(1)])))
     assert node.running() == {0: [1, 2]}
     node.finish(0, output_of("second", on_disk=True))
     assert node.dying == [0]
@@ -221,7 +222,7 @@ def test_a_recalled_task_waits_for_the_input_that_was_replaced_meanwhile() -> No
     node = FakeNode(cpus=1.0)
     node.assign(assignment(1))
     node.run_all()
-    node.assign(assignment(2), assignment(3, [brought(9, "old")]))
+    node.assign(*piece(assignment(2), assignment(3, [brought(9, "old")])))
     assert node.running() == {0: [2, 3]}
     node.core.put_object((JOB, 9, 0), output_of("new"), node.now)
     node.pump()

@@ -1,4 +1,4 @@
-"""Giving tasks to nodes: fairness, run-ahead and its recall, stealing and its bounds, stalls said at once."""
+"""Giving tasks to nodes: fairness, followers and their recall, stealing and its bounds, stalls."""
 
 from __future__ import annotations
 
@@ -39,11 +39,11 @@ def test_of_an_unknown_kind_a_node_gets_two_for_each_core() -> None:
     env.take_given(4)
 
 
-def test_short_tasks_fill_a_window_of_time() -> None:
+def test_short_tasks_fill_a_window_of_time_and_a_piece_more() -> None:
     env = SchedulerEnv(1, config=SchedulerConfig(replicas=1, window_s=0.105, overhead_s=1e-9))
     known(env, 0.01)
     env.submit(bag(100))
-    assert len(tasks_of(env, 10)) == 10
+    assert len(tasks_of(env, 20)) == 20
 
 
 def test_the_window_has_a_bound_in_tasks() -> None:
@@ -207,7 +207,7 @@ def test_no_node_at_all_is_said_too() -> None:
     assert isinstance(dispatcher.take_effects()[0], Notify)
 
 
-# Run-ahead
+# Followers
 
 
 def test_a_chain_of_short_tasks_goes_to_one_node_ahead() -> None:

@@ -71,7 +71,7 @@ def test_a_node_that_lacks_one_program_gets_only_the_others():
     env.submit(commands(*["shrink"] * 50, *["gzip"] * 50))
     attempts = run(env, lambda given: given.node == ONE and given.order.task < 50)
     assert env.job().end.verdict == "done"
-    assert 100 < len(attempts) < 110
+    assert 100 < len(attempts) < 115
     assert any(given.node == ONE and given.order.task >= 50 for given in attempts)
     assert told(env) == [[ONE, MISSING.message, "", "shrink", ""]]
 

@@ -188,7 +188,7 @@ def test_nobody_has_room_or_fits() -> None:
     assert choose(build, 0, []) == b""
 
 
-# Run-ahead
+# Followers
 
 
 def ahead(build: JobBuilder, index: int, node: Worker) -> int:

@@ -20,7 +20,7 @@ def two_nodes(cores=1.0, speed=1.0):
 
 
 def own_jobs(env):
-    return {one.peer: one.body[3:] for one in env.outbox if one.kind == ASSIGN}
+    return {one.peer: [own for own in one.body[3:4] if own] for one in env.outbox if one.kind == ASSIGN}
 
 
 @pytest.mark.parametrize(

@@ -170,7 +170,7 @@ def test_where_nobody_else_fits_it_gets_tasks_as_any_other() -> None:
 def test_what_it_has_not_started_is_taken_back() -> None:
     env = SchedulerEnv(2)
     env.core.dispatcher.estimates.observe("t", 0.001, 1.0)
-    fail_on(env, ONE, 200)
+    fail_on(env, ONE, 600)
     assert told(env, ONE)
     assert env.take_retracts(ONE)
 

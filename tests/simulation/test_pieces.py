@@ -1,4 +1,4 @@
-"""A job that fills a large mesh is assigned and reported in batches, at no cost to other jobs."""
+"""A job that fills a mesh is ordered and reported in pieces, at no cost to other jobs."""
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import simple_cluster
@@ -20,7 +20,7 @@ def follower(cluster):
 
 def busy_mesh(cores):
     """Return three nodes in the middle of a job, and its client."""
-    cluster = simple_cluster(3, "batching", cores=cores)
+    cluster = simple_cluster(3, "pieces", cores=cores)
     for index in range(3):
         cluster.start(index)
     cluster.run_until(5.0)

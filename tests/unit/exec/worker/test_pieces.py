@@ -1,99 +1,121 @@
-"""Tasks given ahead: depth, fairness, stalls, ghosts, deaths."""
+"""Pieces on a node: what an executor gets, outputs that it passes on, stalls, ghosts, deaths."""
 
 from __future__ import annotations
 
-from swarm.core.effects import KillExecutor, RunTasks
+from swarm.core.effects import DropObject, KillExecutor, RecallTasks, RunTasks
 from swarm.exec.worker.config import ExecConfig
-from swarm.exec.worker.pipeline import NEW_NAMES_MIN, Durations, fair_share
+from swarm.wire.facts import digest_of_inputs
 from swarm.wire.messages import ERROR_EXECUTOR_DIED, ERROR_TIMEOUT
-from tests.unit.exec.exec_harness import JOB, FakeNode, assignment, brought
+from tests.unit.exec.exec_harness import JOB, FakeNode, assignment, brought, held, output_of, piece, promised
 
 
-def bag(count: int, cpus: float = 1.0, config: ExecConfig | None = None, timeout_s: float = 0.0) -> FakeNode:
-    """A node that knows that tasks named "f" are tiny and was given `count` of them."""
+def warm(cpus: float = 1.0, config: ExecConfig | None = None) -> FakeNode:
+    """A node whose executors have all started."""
     node = FakeNode(config, cpus=cpus)
-    node.assign(assignment(1000))
-    node.run_all()
+    node.assign(*[assignment(2000 + slot) for slot in range(int(cpus))])
+    node.start_executors()
+    for slot in range(int(cpus)):
+        node.finish(slot)
     node.completions.clear()
-    node.assign(*[assignment(task, timeout_s=timeout_s) for task in range(1, count + 1)])
     return node
 
 
-def test_means_follow_recent_runs_and_the_oldest_name_goes() -> None:
-    durations = Durations(2, 0.005)
-    a, b, c = [assignment(0, name=name) for name in "abc"]
-    assert durations.mean_s(a) is None
-    assert not durations.is_tiny(a)
-    durations.observe(a, 0.001)
-    assert durations.is_tiny(a)
-    durations.observe(a, 0.101)
-    assert abs((durations.mean_s(a) or 0.0) - 0.021) < 1e-12
-    assert not durations.is_tiny(a)
-    durations.observe(b, 1.0)
-    durations.observe(c, 1.0)
-    assert durations.mean_s(a) is None
-    assert len(durations) == 2
+def bag(count: int, cpus: float = 1.0, config: ExecConfig | None = None, timeout_s: float = 0.0) -> FakeNode:
+    """A warm node that was given a piece of `count` independent tasks."""
+    node = warm(cpus, config)
+    node.assign(*piece(*[assignment(task, timeout_s=timeout_s) for task in range(1, count + 1)]))
+    return node
 
 
-def test_tiny_tasks_with_names_of_their_own_are_given_ahead_too() -> None:
-    node = FakeNode(cpus=1.0)
-    node.assign(*[assignment(task, name=f"first {task}") for task in range(NEW_NAMES_MIN)])
-    node.run_all()
-    node.assign(*[assignment(task, name=f"later {task}") for task in range(100, 110)])
-    assert node.running() == {0: list(range(100, 110))}
-
-
-def test_shares_round_up() -> None:
-    assert [fair_share(count, 4) for count in (0, 1, 4, 5, 16)] == [1, 1, 1, 2, 4]
-
-
-def test_unknown_tasks_go_one_at_a_time() -> None:
-    node = FakeNode(cpus=1.0)
+def test_tasks_outside_a_piece_go_one_at_a_time() -> None:
+    node = warm()
     node.assign(*[assignment(task) for task in range(4)])
-    node.start_executors()
     assert node.running() == {0: [0]}
 
 
-def test_tiny_tasks_are_given_ahead_in_one_batch() -> None:
-    node = bag(40, config=ExecConfig(pipeline_max=16))
-    assert node.running() == {0: list(range(1, 17))}
+def test_a_piece_is_one_order_to_one_executor() -> None:
+    node = bag(40, cpus=2.0)
+    assert node.running() == {0: list(range(1, 41))}
     assert isinstance(node.log[-1], RunTasks)
-    assert len(node.log[-1].tasks) == 16
-    for _ in range(7):
+    assert len(node.log[-1].tasks) == 40
+
+
+def test_a_long_piece_goes_out_in_parts() -> None:
+    node = bag(40, config=ExecConfig(pipeline_max=16))
+    for _ in range(16):
         node.finish(0)
-    assert len(node.queues[0]) == 9
-    node.finish(0)
-    assert node.running() == {0: list(range(9, 25))}
+    assert node.running() == {0: list(range(17, 33))}
     node.run_all()
     assert [completion.task for completion in node.completions] == list(range(1, 41))
 
 
-def test_the_shorter_the_tasks_the_more_are_given_ahead() -> None:
-    node = bag(1000)
-    assert len(node.queues[0]) == 20  # of a millisecond each
-    for _ in range(30):
-        node.finish(0, duration_s=0.00001)
-    assert 128 < len(node.queues[0]) <= 256
-    for _ in range(300):
-        node.finish(0, duration_s=0.004)
-    assert 8 < len(node.queues[0]) <= 16
-
-
-def test_few_tiny_tasks_are_shared_out() -> None:
-    node = bag(5, cpus=2.0)
+def test_an_executor_that_has_yet_to_start_gets_one_task() -> None:
+    node = FakeNode(cpus=1.0)
+    node.assign(*piece(*[assignment(task) for task in range(4)]))
     node.start_executors()
-    assert sorted(len(queue) for queue in node.queues.values()) == [2, 3]
+    assert node.running() == {0: [0]}
+    node.finish(0)
+    assert node.running() == {0: [1, 2, 3]}
 
 
-def test_slow_and_tiny_tasks_do_not_share_a_queue() -> None:
+def test_pieces_do_not_share_a_queue() -> None:
     node = bag(2)
-    node.assign(assignment(3, name="slow"), assignment(4))
-    assert node.running() == {0: [1, 2]}
+    node.assign(*piece(assignment(3), assignment(4)))
     node.finish(0)
+    assert node.running() == {0: [2]}
     node.finish(0)
-    assert node.running() == {0: [3]}
-    node.finish(0, duration_s=2.0)
-    assert node.running() == {0: [4]}
+    assert node.running() == {0: [3, 4]}
+
+
+def test_an_executor_passes_on_the_outputs_of_any_earlier_task() -> None:
+    node = warm()
+    inputs = [promised(2), promised(1, 1), brought(9, "nine"), promised(1)]
+    node.assign(*piece(assignment(1, output_count=2), assignment(2, [promised(1)]), assignment(3, inputs)))
+    assert node.running() == {0: [1, 2, 3]}
+    first, second, third = output_of("a"), output_of("b", on_disk=True), output_of("c")
+    node.finish(0, first, second)
+    node.finish(0, third)
+    node.finish(0)
+    read = [third.digest, second.digest, inputs[2].digest, first.digest]
+    assert node.completions[2].inputs_digest == digest_of_inputs(read)
+
+
+def test_what_lacks_an_input_from_elsewhere_stays_behind_with_its_readers() -> None:
+    node = warm(2.0)
+    waiting = [assignment(2, [held(9, "far")]), assignment(3, [promised(1), promised(2)])]
+    node.assign(*piece(assignment(1), *waiting, assignment(4)))
+    assert node.running() == {0: [1, 4]}
+    node.finish(0)
+    node.fetched((JOB, 9, 0))
+    assert node.running() == {0: [4], 1: [2, 3]}
+
+
+def test_the_readers_of_a_failed_task_do_not_run_and_the_others_do() -> None:
+    node = warm()
+    node.assign(*piece(assignment(1), assignment(2, [promised(1)]), assignment(3)))
+    node.fail(0)
+    node.run_all()
+    assert [(one.task, one.failure is None) for one in node.completions] == [(1, False), (3, True)]
+
+
+def test_the_rest_of_a_stalled_piece_goes_out_in_parts_that_double() -> None:
+    node = bag(20)
+    node.fire()
+    sizes = []
+    while node.running():
+        sizes.append(len(node.queues[0]))
+        for _ in range(sizes[-1]):
+            node.finish(0)
+    assert sizes == [1, 1, 2, 4, 8, 4]
+
+
+def test_the_rest_of_a_piece_of_long_tasks_goes_out_one_by_one() -> None:
+    node = bag(5)
+    node.fire()
+    for task in range(1, 6):
+        assert node.running() == {0: [task]}
+        node.advance(0.2)
+        node.finish(0)
 
 
 def test_a_pipeline_of_one_gives_nothing_ahead() -> None:
@@ -138,7 +160,7 @@ def test_a_late_answer_to_a_recall_does_no_harm() -> None:
     assert node.core.statistics()["sent_now"] == 3
     node.tell_recalled()
     node.pump()
-    assert node.running() == {0: [2, 3, 4]}
+    assert node.running() == {0: [2]}
     node.run_all()
     assert [completion.task for completion in node.completions] == [1, 2, 3, 4]
     node.core.on_tasks_recalled(0, [1, 2, 3], node.now)  # asked by nobody
@@ -146,32 +168,43 @@ def test_a_late_answer_to_a_recall_does_no_harm() -> None:
     node.pump()
 
 
-def test_a_stall_is_looked_for_as_long_as_tasks_are_given_ahead() -> None:
+def test_a_piece_stalls_although_its_tasks_keep_ending() -> None:
     node = bag(3)
     node.advance(0.2)
     node.finish(0)
-    node.fire()
-    assert node.core.statistics()["taken_back"] == 0
     node.fire()
     assert node.core.statistics()["taken_back"] == 1
     assert node.running() == {0: [2]}
 
 
 def test_taken_back_tasks_run_on_another_executor() -> None:
-    node = bag(8, cpus=2.0)
-    node.start_executors()
-    assert node.running() == {0: [1, 2, 3, 4, 5], 1: [6, 7]}
-    node.finish(1)
-    node.finish(1)
-    assert node.running() == {0: [1, 2, 3, 4, 5], 1: [8]}
-    node.advance(0.2)
-    node.finish(1)
+    node = bag(5, cpus=2.0)
     node.fire()
-    assert node.running() == {0: [1], 1: [2, 3, 4]}
-    assert node.core.statistics()["taken_back"] == 4
+    assert node.running() == {0: [1], 1: [2]}
     for _ in range(4):
         node.finish(1)
-    assert [completion.task for completion in node.completions] == [6, 7, 8, 2, 3, 4, 5]
+    assert [completion.task for completion in node.completions] == [2, 3, 4, 5]
+
+
+def test_cancelling_a_task_that_has_ended_unreported_repeats_no_other() -> None:
+    node = bag(4)
+    node.begun_count, node.answers_at_once = 3, False
+    node.cancel((JOB, 1, 1))
+    node.finish(0, output_of("one", on_disk=True))  # the recall reads what the executor has held back
+    node.finish(0)
+    node.tell_recalled()
+    node.run_all()
+    assert DropObject((JOB, 1, 0)) in node.log
+    assert [completion.task for completion in node.completions] == [2, 3, 4]
+    assert node.core.statistics()["kills"] == 0
+
+
+def test_the_end_of_a_job_recalls_a_piece_at_once() -> None:
+    node = bag(50)
+    node.core.forget_job(JOB, node.now)
+    node.pump()
+    assert len([effect for effect in node.log if isinstance(effect, RecallTasks)]) == 1
+    assert node.dying == [0]
 
 
 def test_a_cancelled_task_in_a_queue_is_recalled() -> None:
@@ -190,7 +223,7 @@ def test_a_cancelled_task_that_was_begun_is_killed_when_its_turn_comes() -> None
     assert node.running() == {0: [1, 2, 3, 4]}
     node.finish(0)
     assert node.dying == [0]
-    assert node.log[-1] == KillExecutor(0, "what comes next was cancelled")
+    assert node.log[-1] == KillExecutor(0, "cancelled")
     node.run_all()
     assert [completion.task for completion in node.completions] == [1, 3, 4]
 
@@ -286,7 +319,7 @@ def test_many_tiny_tasks_leave_nothing_behind() -> None:
 
 
 def test_many_retracted_tasks_do_not_fill_the_heap() -> None:
-    node = bag(300)
+    node = bag(300, config=ExecConfig(pipeline_max=20))
     keys = [(JOB, task, 1) for task in range(30, 301)]
     assert node.core.retract(keys, node.now) == keys
     node.assign(assignment(1001))
