@@ -174,7 +174,8 @@ def differences(one, other):
 
 def check_outcome(start, local, edited, saved, edits):
     """Compare the folder as given, after a local run, after the user's edits, and after the save."""
-    links = {name for kind, name, _, _ in edits if kind in ("link", "relink")}  # one may equal an old one
+    linked = {name for kind, name, _, _ in edits if kind in ("link", "relink")}
+    links = {name for name in linked if isinstance(edited.get(name), str)}  # one may equal an old one
     touched = differences(start, edited) | links
     for name in touched & edited.keys():  # what the user has made stays, and may get a task's rows
         mine, now = edited[name], saved.get(name, "gone")
