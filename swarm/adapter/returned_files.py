@@ -74,7 +74,7 @@ def save_files(
                     staged.add(name, mode, [data])
                 except ValueError as error:
                     say(f"{error}, so it is not returned from {label}")
-                if version := sent.get(Path(name).absolute()):
+                if (version := sent.get(Path(name).absolute())) and not Path(name).is_symlink():
                     staged.originals[name] = Original(b"", version[1])
             saved = {str(file.path) for file in saver.save(list(sources.values())) if not file.path.is_dir()}
     except (OSError, ValueError) as error:

@@ -192,8 +192,8 @@ def _copy_whole(path: Path, target: Path) -> None:
 
 def is_equal(one: Path, other: Path) -> bool:
     """Return whether two files have the same content, or two links the same target."""
-    if one.is_symlink():
-        return other.is_symlink() and one.readlink() == other.readlink()
+    if one.is_symlink() or other.is_symlink():  # what a link leads to may be about to change
+        return one.is_symlink() and other.is_symlink() and one.readlink() == other.readlink()
     are_files = one.is_file() and other.is_file() and os.access(other, os.R_OK)
     if not are_files or one.stat().st_size != other.stat().st_size:
         return False

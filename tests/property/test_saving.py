@@ -22,6 +22,15 @@ def test_a_save_beside_the_edits_of_the_user_equals_a_local_run(kind):
         check_edits(kind, seed)
 
 
+@pytest.mark.parametrize(
+    ("kind", "seed"),
+    [(kinds.script, 307455), (kinds.graph, 308767), (kinds.adapter, 300480)],
+    ids=["to a moved file", "to a rotated file", "in place of an empty file"],
+)
+def test_a_new_link_of_the_user_stays_and_stands_for_no_file(kind, seed):
+    check_edits(kind, seed)
+
+
 @needs_linux
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", kinds.KINDS)

@@ -175,12 +175,17 @@ def differences(one, other):
 def check_outcome(start, local, edited, saved, edits):
     """Compare the folder as given, after a local run, after the user's edits, and after the save."""
     linked = {name for kind, name, _, _ in edits if kind in ("link", "relink")}
-    links = {name for name in linked if isinstance(edited.get(name), str)}  # one may equal an old one
+    links = {name for name in linked if isinstance(edited.get(name), Path)}  # one may equal an old one
     touched = differences(start, edited) | links
     for name in touched & edited.keys():  # what the user has made stays, and may get a task's rows
         mine, now = edited[name], saved.get(name, "gone")
         has_grown = isinstance(mine, tuple) and isinstance(now, tuple) and now[0].startswith(mine[0])
-        assert now == mine or (has_grown and name.endswith(".log")), f"the user's {name!r} has changed"
+        old = name.replace(
+            "-2/", "/"
+        )  # the user has moved its folder, and left a link that a save may follow
+        is_followed = old != name and mine == start.get(old) and now == local.get(old)
+        is_kept = now == mine or is_followed or (has_grown and name.endswith(".log"))
+        assert is_kept, f"the user's {name!r} has changed"
     lines = [line for text in texts(saved) for line in text.splitlines()]
     given = {line for text in texts(start) for line in text.splitlines()}
     for name, value in local.items():  # so does what the task has made, under some name
