@@ -241,12 +241,7 @@ class MeshWorld:
 
     def run_tasks(self, effect: RunTasks) -> None:
         """Queue tasks for an executor."""
-        checked = None
-        for task in effect.tasks:
-            names = [one.name for one in [*task.inputs, task.function] if one and one.data is None]
-            if names != checked:
-                self._results.check_inputs(task)
-                checked = names
+        self._results.check_inputs(effect.tasks)
         self._pool.run_nowait(effect.executor, effect.tasks)
 
     def answer_claim(self, effect: AnswerClaim) -> None:

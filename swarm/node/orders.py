@@ -38,6 +38,7 @@ from swarm.wire.orders import (
     assignment_untrusted,
     attempts_untrusted,
     given_objects_untrusted,
+    restore_environments,
     wanted_objects_untrusted,
 )
 
@@ -67,7 +68,7 @@ def obey(
         DecodeError: the body is malformed; nothing was done.
     """
     if kind == ASSIGN:
-        assignments = body.take_list()
+        assignments = restore_environments(body.take_list())
         core.stores_results = body.has_more() and body.take_bool()
         core.batch_pause_s = body.take_number() if body.has_more() else 0.0
         core.lifecycle.own_jobs = body.take_ids(JOB_ID_SIZE) if body.has_more() else []

@@ -104,6 +104,7 @@ class Worker:
         trusts: ids of the keys whose work it runs, [] for any work.
         resources: units that it has, by name.
         given: the attempts that it has not reported, oldest first.
+        has_new_orders: whether some of those have yet to be sent.
         loose_count: how many of them may be taken back.
         backlog_s: sum of the estimates, scaled by speed.
         cpus: cores that the given tasks occupy together; each takes whole ones.
@@ -176,6 +177,7 @@ class Worker:
         self.slow_cores = 0
         self.slow_share = 1.0
         self.given: dict[AttemptKey, Given] = {}
+        self.has_new_orders = False
         self.loose_count = 0
         self.backlog_s = 0.0
         self.cpus = 0.0
@@ -446,6 +448,8 @@ class Worker:
 
     def _overflows(self, run_s: float, window_s: float, most_s: float) -> bool:
         extra_s = extra_window_s(run_s, most_s, window_s) if most_s else 0.0
+        if extra_s and not self.has_new_orders:  # else each small report would bring another small piece
+            run_s = max(run_s, window_s / 2)
         return self.backlog_s + run_s > (window_s + extra_s) * self.cores
 
     def _fits_process(self, cpus: float) -> bool:

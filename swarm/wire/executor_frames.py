@@ -5,7 +5,7 @@ memory_bytes, cpus, disk_bytes, environment, attempt, units]`` where units, miss
 [number, ...]]`` of each resource; function and each input are ``[digest, encoding, data | nil, file name |
 nil]`` and `stem` is ``<job>.<task>``: output i larger than INLINE_SIZE_MAX is written to
 ``<store>/<stem>.<i>``. A function's data is nil when this executor was given it before, and the function
-is ``true`` when it is that of the last frame which had one.
+is ``true`` when it is that of the last frame which had one. So is the environment of the last RUN.
 
 From an executor: ``[READY, pid]``, ``[DONE, handle, outputs, duration_s]`` (outputs as in
 `swarm.wire.facts`), ``[FAILED, handle, failure, duration_s]``, ``[OUTPUT, handle, stream, data]``, ``[BESIDE,

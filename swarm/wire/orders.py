@@ -5,7 +5,8 @@ timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature, shar
 digest_key]``, those after the timeout only as far as one of them is set, with function and each input
 ``[task, output, digest | nil, size, encoding, data | nil, holders]``; objects belong to the job of the task
 that uses them. Resources are rounded up, and shares are the exact ones if there is a fraction. From level 4
-on, a node that has the task's part may get ``[part, digest]`` for the payload.
+on, a node that has the task's part may get ``[part, digest]`` for the payload. From level 11 on, the
+environment may be ``true``, for that of the last assignment of the message that has one.
 
 An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
 ``[digest, is_sliced, members]``, each member as an input.
@@ -38,6 +39,7 @@ from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
 PAYLOAD_AT: Final = 6
+_ENVIRONMENT_AT: Final = 13
 REFERRED_BYTES_MIN: Final = 4096
 """A payload of this size is not sent to a node that has it in a part."""
 _DESCRIPTION_AT: Final = 5
@@ -301,6 +303,29 @@ class Assignment(Record):
 def refer_to_payload(row: list[object], part: int, payload: bytes) -> None:
     """Replace the payload in the row of an assignment by where it is, for a node that keeps that part."""
     row[PAYLOAD_AT] = [part, digest_of(payload)]
+
+
+def share_environments(rows: list[object]) -> None:
+    """Leave out the repeated environments of assignments; each is several times as long as the rest."""
+    last: object = b""
+    for row in rows:
+        if isinstance(row, list) and len(row) > _ENVIRONMENT_AT and row[_ENVIRONMENT_AT]:
+            if row[_ENVIRONMENT_AT] == last:
+                row[_ENVIRONMENT_AT] = True
+            else:
+                last = row[_ENVIRONMENT_AT]
+
+
+def restore_environments(rows: list[object]) -> list[object]:
+    """Undo :func:`share_environments` in place, and return the rows. What is malformed stays so."""
+    last: object = None
+    for row in rows:
+        if isinstance(row, list) and len(row) > _ENVIRONMENT_AT and row[_ENVIRONMENT_AT]:
+            if row[_ENVIRONMENT_AT] is True:
+                row[_ENVIRONMENT_AT] = last
+            else:
+                last = row[_ENVIRONMENT_AT]
+    return rows
 
 
 def assignment_untrusted(fields: list[object]) -> Assignment:

@@ -34,6 +34,8 @@ def check_call(
         called, given = called.__func__, given + 1
     if not isinstance(called, FunctionType) or _takes(called, given, kwargs):
         return
+    if not (is_whole or kwargs or called.__dict__) and given <= called.__code__.co_argcount:
+        return
     check_signature(function, inspect.signature(function, follow_wrapped=False), args, kwargs, is_whole)
 
 

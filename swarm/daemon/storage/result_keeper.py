@@ -122,19 +122,20 @@ class ResultKeeper:
             self._nursery.start_soon(self._keep_urgent, name[0])
         self._urgent.setdefault(name[0], {})[name] = digest
 
-    def check_inputs(self, task: ExecutorTask) -> None:
-        """Give up large objects of a task whose files are gone or have another size: they are got anew.
+    def check_inputs(self, tasks: list[ExecutorTask]) -> None:
+        """Give up large objects of tasks whose files are gone or have another size: they are got anew.
 
-        Such a file is deleted at once, so that the task does not begin with it before it is taken back.
+        Such a file is deleted at once, so that no task begins with it before it is taken back.
         """
-        for value in [*task.inputs, task.function]:
-            known = self._find(value.name) if value is not None and value.data is None else None
-            if value is None or known is None or known.size <= INLINE_SIZE_MAX:
+        values = [value for task in tasks for value in (*task.inputs, task.function) if value is not None]
+        for name in dict.fromkeys([value.name for value in values if value.digest and value.data is None]):
+            known = self._find(name)
+            if known is None or known.size <= INLINE_SIZE_MAX:
                 continue
-            if _is_damaged(self._store / object_path(value.name), known.size):
-                self._log.event("object_damaged", {"object": object_path(value.name)})
-                self._kept.drop(value.name)
-                self._answers.on_object_missing(value.name, [])
+            if _is_damaged(self._store / object_path(name), known.size):
+                self._log.event("object_damaged", {"object": object_path(name)})
+                self._kept.drop(name)
+                self._answers.on_object_missing(name, [])
 
     def watching(self, receive: TakeFrames) -> TakeFrames:
         """Return a function that passes on what executors say and then has the store looked at."""

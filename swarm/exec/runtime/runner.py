@@ -141,6 +141,7 @@ class Runner:
         self._folder = self._environment.folder
         self._functions = FunctionCache(self._environment.project)
         self._function: TaskInput | None = None  # of the last frame that named one
+        self._last_environment = b""
         self._piece = RunningPiece()
         self._python = PythonRunner(self._teller, self._functions, store, self._end_start)
         self._observer: CallRecords | StackedSteps | JudgedWork | None = None
@@ -210,11 +211,7 @@ class Runner:
                     self._follow_node(kind, *fields)
                     continue
                 attempt = Attempt(*fields)
-                if attempt.function is True:
-                    attempt.function = self._function
-                elif attempt.function is not None:  # tasks behind it may name its function without the bytes
-                    attempt.function = self._function = TaskInput(attempt.function, self._store)
-                    self._functions.note(attempt.function)
+                self._take_repeated(attempt)
                 if attempt.environment and not permitted and self._environment.is_outdated(attempt):
                     self._outbox.flush()
                     return None
@@ -228,6 +225,17 @@ class Runner:
                     permitted = 0
             if not self._read_frames():
                 return None
+
+    def _take_repeated(self, attempt: Attempt) -> None:
+        """Give an attempt what its frame has left out, because an earlier one had it."""
+        if attempt.function is True:
+            attempt.function = self._function
+        elif attempt.function is not None:  # tasks behind it may name its function without the bytes
+            attempt.function = self._function = TaskInput(attempt.function, self._store)
+            self._functions.note(attempt.function)
+        if isinstance(attempt.environment, bytes):
+            self._last_environment = attempt.environment
+        attempt.environment = self._last_environment
 
     def _follow_node(self, kind: int, *fields: Any) -> None:
         """Obey a frame that brings no task."""

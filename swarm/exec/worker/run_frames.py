@@ -23,7 +23,7 @@ class RunFrames:
         self.changes: Final[list[ExecutorTask]] = []
         self._functions: Final[RecentFunctions[bool]] = RecentFunctions()
         self._function: InputValue | None = None
-        self._job = b""
+        self._job = self._environment = b""
         self._stem = ""
         self._asked = (0, 1.0, 0, False)
 
@@ -56,9 +56,10 @@ class RunFrames:
             task.memory_bytes,
             task.cpus,
             task.disk_bytes,
-            task.environment,
+            True if task.environment and task.environment == self._environment else task.environment,
             task.attempt,
         ]
+        self._environment = task.environment
         if task.units or task.restored or task.signature or task.digest_key:
             frame += [task.units, task.restored, task.signature or None, task.digest_key]
         return frame

@@ -66,6 +66,7 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL_0_11
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -77,7 +78,14 @@ from swarm.wire.messages import (
     RELEASE_OBJECTS,
     RETRACT,
 )
-from swarm.wire.orders import REFERRED_BYTES_MIN, Assignment, InputRef, brought_rows, refer_to_payload
+from swarm.wire.orders import (
+    REFERRED_BYTES_MIN,
+    Assignment,
+    InputRef,
+    brought_rows,
+    refer_to_payload,
+    share_environments,
+)
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
@@ -641,6 +649,7 @@ class Dispatcher:
     def _order(self, worker: Worker, row: list[object], member: Member) -> None:
         self._assign.setdefault(worker.node, []).append(row)
         self._members.setdefault(worker.node, []).append(member)
+        worker.has_new_orders = True
 
     def _describe_groups(self, job: Job, task: Task, node: NodeId, most: int = INDEX_MAX) -> None:
         if job.groups.by_task and (rows := describe_groups(job, task, node, most)):
@@ -817,12 +826,15 @@ class Dispatcher:
     def _assignments(self, worker: Worker, rows: list[object]) -> list[Message]:
         """Return the messages that give a node its new tasks, cut into pieces."""
         node = worker.node
+        worker.has_new_orders = False
         pause_s = self.pieces.take_report_pause_s(node)
         own = list(self._own[node]) if node in self._own else []
         all_cuts = self.pieces.cut(worker, self._members[node]) if len(rows) > 1 else [0]
         messages: list[Message] = []
         first = 0
         for batch in cut_rows(rows):
+            if worker.level >= LEVEL_0_11:
+                share_environments(batch)
             body: list[object] = [batch]
             if len(all_cuts) < len(rows):
                 cuts = [at - first for at in all_cuts if first <= at < first + len(batch)]

@@ -41,7 +41,7 @@ from swarm.wire.messages import (
     RETRACTED,
     WATCH,
 )
-from swarm.wire.orders import Assignment, assignment_untrusted
+from swarm.wire.orders import Assignment, assignment_untrusted, restore_environments
 from tests.audit import check_scheduler
 from tests.records_audit import check_records
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, failure_of, output_of
@@ -262,7 +262,7 @@ class SchedulerEnv:
         given: list[Given] = []
         for message in [one for one in self.outbox if one.kind == ASSIGN and node in (None, one.peer)]:
             self.outbox.remove(message)
-            for row in Body(message.body).take_list():
+            for row in restore_environments(Body(message.body).take_list()):
                 given.append(Given(message.peer, assignment_untrusted(Body([row]).take_list())))
         assert count in (-1, len(given)), (
             f"{len(given)} assignments instead of {count}: {[one.key for one in given]}"

@@ -170,7 +170,13 @@ def test_where_nobody_else_fits_it_gets_tasks_as_any_other() -> None:
 def test_what_it_has_not_started_is_taken_back() -> None:
     env = SchedulerEnv(2)
     env.core.dispatcher.estimates.observe("t", 0.001, 1.0)
-    fail_on(env, ONE, 600)
+    env.submit(bag(40, options=TaskOptions(retries=5)))
+    given = take_all(env)
+    for failing in [one for one in given if one.node == ONE][:3]:
+        env.fail(failing)
+    env.done(*[one for one in given if one.node != ONE])
+    env.wait(0.2)
+    env.done(*take_all(env))
     assert told(env, ONE)
     assert env.take_retracts(ONE)
 
