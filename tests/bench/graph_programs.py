@@ -399,6 +399,48 @@ while len(level) > 1:
 tasks["estimate"] = estimate, [], level
 """
 
+# Three further shapes. Each has tasks of about 0.1 ms, and as NAME-long a thirtieth as many of about 10 ms.
+_SPIN = """
+def spin(number, *others):
+    value = number + sum(others)
+    for _ in range(TURNS):
+        value = (value * 31 + 7) % 1_000_003
+    return value
+"""
+_SHAPES = {
+    # A wavefront, as in the alignment of two sequences: each cell needs its left and its upper neighbour.
+    "wavefront": """
+SIDE = round(COUNT**0.5)
+tasks = {}
+for y in range(SIDE):
+    for x in range(SIDE):
+        tasks[f"cell {y} {x}"] = spin, [x + y], [f"cell {y} {x - 1}"] * (x > 0) + [f"cell {y - 1} {x}"] * (y > 0)
+""",
+    # A butterfly, as in a Fourier transform: in each round, the partner is twice as far away.
+    "butterfly": """
+ROUNDS = 10 if COUNT > 1000 else 6
+tasks = {f"mix 0 {x}": (spin, [x], []) for x in range(2**ROUNDS)}
+for t in range(ROUNDS):
+    for x in range(2**ROUNDS):
+        tasks[f"mix {t + 1} {x}"] = spin, [t], [f"mix {t} {x}", f"mix {t} {x ^ 2**t}"]
+tasks["total"] = spin, [0], [f"mix {ROUNDS} {x}" for x in range(2**ROUNDS)]
+""",
+    # Divide and conquer: a binary tree down from one task, and another back up.
+    "diamond": """
+DEPTH = (COUNT // 3).bit_length()
+tasks = {"down 0 0": (spin, [1], [])}
+for t in range(DEPTH):
+    tasks.update({f"down {t + 1} {x}": (spin, [x], [f"down {t} {x // 2}"]) for x in range(2 ** (t + 1))})
+below = f"down {DEPTH}"
+for t in reversed(range(DEPTH)):
+    tasks.update({f"up {t} {x}": (spin, [x], [f"{below} {2 * x}", f"{below} {2 * x + 1}"]) for x in range(2**t)})
+    below = f"up {t}"
+""",
+}
+for _name, _text in _SHAPES.items():
+    GRAPHS[_name] = f"COUNT, TURNS = 10_000, 1_500\n{_SPIN}{_text}"
+    GRAPHS[f"{_name}-long"] = f"COUNT, TURNS = 300, 150_000\n{_SPIN}{_text}"
+
 # For each system: its imports, the ending for a graph, and the ending for the iterative program.
 SYSTEMS = {}
 SYSTEMS["plain"] = (

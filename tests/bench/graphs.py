@@ -235,7 +235,7 @@ client.run(exec, "import pandas")""",
         with self._watching():
             run = self.timed(f"cd {graph}-{kind}; {variables} {command} </dev/null")
         assert run.code == 0, run.errors
-        time.sleep(0.5 * (system in SWARM))  # the nodes delete the job's results
+        time.sleep(2 * (system in SWARM))  # until their spare files are deleted, those count as written
         changes = [machine.counters() for machine in self.machines]
         for change, earlier in zip(changes, before, strict=True):
             change.subtract(earlier)

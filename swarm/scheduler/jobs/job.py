@@ -5,7 +5,8 @@ states and their changes are drawn in `task_states`. Invariants, checked by `tes
 
 J1 A task's `waiting_count` is the number of its producers that are neither DONE nor have FAILED in a way that
    it tolerates, or are still in `backlog`.
-J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed or planned.
+J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed, held or
+   planned.
 J3 `consumers_left` is the number of a task's dependents that are not final, or are groups that hold it.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
    winners' (promise P3; `outdated` sees to that when a winner is replaced).
@@ -194,6 +195,8 @@ class Job:
         before = task.state
         assert state in TRANSITIONS[before], f"task {task.index} goes from state {before} to {state}"
         task.state = state
+        if self.ready.held and before == WAITING:
+            self.ready.let_go(self.tasks, task.index)
         is_group = task.spec.kind == KIND_GROUP
         if before == READY and not is_group:
             self.counters.ready -= 1

@@ -33,6 +33,7 @@ from swarm.scheduler.placement.decisions import (
     WHY_ONLY_FIT,
     WHY_SECOND_RUN,
 )
+from swarm.scheduler.placement.early_loads import HELD_PER_PASS, awaited_by_load
 from swarm.scheduler.placement.group_orders import describe_groups, needs_slices
 from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
@@ -111,7 +112,7 @@ CONFINED_MAX: Final = 100
 NAMED_MAX: Final = 8
 INPUT_ROW_BYTES: Final = 56
 DESCRIBING_PAUSE_S: Final = 0.005
-"""Between two slices of the groups of one task; see `group_orders`."""
+"""Between two slices of the groups of one task (`group_orders`), or of the loads that are held back."""
 
 
 class Dispatcher:
@@ -144,6 +145,7 @@ class Dispatcher:
         self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self._can_all_copy = True
+        self._held_count = 0  # of loads, in this pass
         self.shares: Final = Shares(config, self.estimates)
         self.pieces: Final = self.shares.pieces
         self.locality: Final = Locality(config.bandwidth_bytes_s)
@@ -236,6 +238,7 @@ class Dispatcher:
 
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
+        self._held_count = 0
         self.nesting.begin(jobs, self._listed, now)
         for job in jobs:
             if job.pause.reason and not job.counters.ready and not job.pause.is_suspended:
@@ -300,7 +303,10 @@ class Dispatcher:
         placed = self._place_unplanned(course, most, now)
         while placed < most and course.plan is not None:
             chosen = self.planner.next_task(course, now)
-            if chosen is not None and self.nesting.admitting(job, chosen[0], [chosen[1]]):
+            if chosen is not None and awaited_by_load(job, chosen[0], self.estimates) >= 0:
+                course.plan.close(course.plan.steps[chosen[0].index])
+                placed += self._place_unplanned(course, most - placed, now)  # which holds it
+            elif chosen is not None and self.nesting.admitting(job, chosen[0], [chosen[1]]):
                 self._start(job, chosen[0], chosen[1], True)
                 placed += 1
             elif self.planner.release(course, None if chosen is None else chosen[0]):
@@ -342,11 +348,12 @@ class Dispatcher:
         placed = 0
         confined = 0
         passed: list[tuple[Task, list[Worker]]] = []
-        while placed < most and len(passed) < PASSED_MAX:
+        while placed < most and len(passed) < PASSED_MAX and self._held_count < HELD_PER_PASS:
             task = job.ready.pop(job.tasks, klass)
             if task is None:
                 break
-            if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
+            is_waiting = self._is_put_off(job, task, workers, now) or planner.holds(course, task, now)
+            if is_waiting or self._holds_load(job, task, now):
                 continue
             if job.meta.has_commands and self.maps.covers(
                 job, task, workers, self.pieces.is_large_mesh() and self.pieces.extra_s(job, task) > 0, now
@@ -387,6 +394,17 @@ class Dispatcher:
                 job.ready.push(task)
                 break
         return placed + self._place_passed(job, passed, most - placed, now)
+
+    def _holds_load(self, job: Job, task: Task, now: float) -> bool:
+        """Keep a task out of its heap if it is an early load; return whether it is."""
+        awaited = awaited_by_load(job, task, self.estimates)
+        if awaited < 0:
+            return False
+        job.ready.held.setdefault(awaited, []).append(task.index)
+        self._held_count += 1
+        if self._held_count == HELD_PER_PASS:
+            self.planner.wake_at = min(self.planner.wake_at, now + DESCRIBING_PAUSE_S)
+        return True
 
     def _place_command(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
         """Give out the next task of a map, or put it back; return whether it was given out."""

@@ -23,12 +23,14 @@ class ReadyTasks:
     Attributes:
         heaps: by class; stale entries are skipped when popped.
         planned: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
+        held: a WAITING task -> the READY ones that are in no heap until it stops waiting.
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
     """
 
     def __init__(self) -> None:
         self.heaps: list[list[int]] = []
         self.planned: Final[dict[int, bool]] = {}
+        self.held: Final[dict[int, list[int]]] = {}
         self.slots = 1.0
         self._priority = 0.0
         self._base = 0
@@ -43,6 +45,11 @@ class ReadyTasks:
             self._priority = priority
             self._base = -bits << _INDEX_BITS
         heapq.heappush(self.heaps[task.klass], self._base + task.index)
+
+    def let_go(self, tasks: TaskTable, awaited: int) -> None:
+        """Put the tasks that were held for another one back into their heaps."""
+        for index in self.held.pop(awaited, []):
+            self.push(tasks[index])
 
     def pop(self, tasks: TaskTable, klass: int) -> Task | None:
         """Remove and return the most urgent READY task of a class."""
@@ -62,6 +69,7 @@ class ReadyTasks:
     def clear(self) -> None:
         """Empty all heaps: nothing of the job will run."""
         self.heaps = [[] for _ in self.heaps]
+        self.held.clear()
 
     def drop_classes(self) -> None:
         """Remove the heaps themselves, before the classes are numbered anew."""
