@@ -18,7 +18,7 @@ from swarm.results.interrupted import complete_saves
 from swarm.trees.changes import STAGING_PREFIX
 from tests.saving import kinds, operations
 from tests.saving.interruptions import run_until
-from tests.saving.operations import OF_TASKS, OF_USERS, check_outcome, draw_operations, perform, state, texts
+from tests.saving.operations import OF_TASKS, OF_USERS, check_outcome, draw_operations, state, texts
 
 IN_MEMORY = "/dev/shm"
 """Syncs cost nothing there, and only the imitated ones count."""
@@ -45,13 +45,13 @@ def check_edits(kind, seed):
         inodes = {value: os.lstat(name).st_ino for name, value in start.items() if isinstance(value, tuple)}
         kinds.wait_for_a_later_time(scratch)
         edits = draw_operations(rng, OF_USERS, 0 if kind is kinds.inner_graph else rng.choice([0, 1, 2, 4]))
-        perform(edits)
+        new_links = operations.perform_edits(edits)
         edited = state(Path())
         if save() == "refused":
             assert edits, "it is refused without a cause"
             assert state(Path()) == edited
             return
-        check_outcome(start, local, edited, saved := state(Path()), edits)
+        check_outcome(start, local, edited, saved := state(Path()), new_links)
         if not edits and kind not in (kinds.inner_graph, kinds.adapter):
             _check_renames(start, saved, inodes)
         if kind in kinds.RESUMABLE:

@@ -82,6 +82,7 @@ def check_on_node(laptop, kind, seed):
         Path(name).write_text(text)
     shutil.copy(operations.__file__, "operations.py")
     start = edited = state(Path())
+    new_links = set()
     with tempfile.TemporaryDirectory() as scratch:
         with chdir(shutil.copytree(".", Path(scratch, "local"), symlinks=True)):
             perform([operation for step in steps for operation in step])
@@ -90,7 +91,7 @@ def check_on_node(laptop, kind, seed):
         def edit():
             nonlocal edited
             wait_for_a_later_time(Path(scratch))
-            perform(edits)
+            new_links.update(operations.perform_edits(edits))
             edited = state(Path())
 
         if kind in COMMANDS:
@@ -99,7 +100,7 @@ def check_on_node(laptop, kind, seed):
             laptop.run("python", "--remote", "pool.py")
         else:
             _run_here(kind, steps, edit)
-    check_outcome(start, local, edited, state(Path()), edits)
+    check_outcome(start, local, edited, state(Path()), new_links)
 
 
 def _run_detached(laptop, words, edit, saving_command):

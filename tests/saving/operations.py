@@ -172,11 +172,20 @@ def differences(one, other):
     return {name for name in {*one, *other} if one.get(name, 0) != other.get(name, 0)}
 
 
-def check_outcome(start, local, edited, saved, edits):
+def perform_edits(edits):
+    """Perform the user's operations, and return the names of the new links. One may equal an old one."""
+    before = _link_times()
+    perform(edits)
+    return {name for name, made in _link_times().items() if made != before.get(name)}
+
+
+def _link_times():
+    return {name: os.lstat(entry).st_ctime_ns for name, entry in _walk(".") if entry.is_symlink()}
+
+
+def check_outcome(start, local, edited, saved, new_links):
     """Compare the folder as given, after a local run, after the user's edits, and after the save."""
-    linked = {name for kind, name, _, _ in edits if kind in ("link", "relink")}
-    links = {name for name in linked if isinstance(edited.get(name), Path)}  # one may equal an old one
-    touched = differences(start, edited) | links
+    touched = differences(start, edited) | new_links
     for name in touched & edited.keys():  # what the user has made stays, and may get a task's rows
         mine, now = edited[name], saved.get(name, "gone")
         has_grown = isinstance(mine, tuple) and isinstance(now, tuple) and now[0].startswith(mine[0])
