@@ -43,3 +43,9 @@ PREFIX_MIN: Final = 4
 """Letters of a pid that stand for it; fewer are more likely a mistyped name."""
 RESTARTS_MAX: Final = 1000
 NODE_LOST: Final = "its node was lost, and it has no restarts left"
+
+
+def is_command(namespace: object, meta: object) -> bool:
+    """Return whether a process belongs to a service or a schedule, which is meant to be started anew."""
+    is_reserved = str(namespace).removesuffix(COPIES_SUFFIX) in COMMAND_NAMESPACES
+    return is_reserved and isinstance(meta, dict) and "command" in meta

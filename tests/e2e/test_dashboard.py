@@ -442,13 +442,23 @@ def test_long_output_and_a_long_folder_have_a_way_to_the_rest_on_a_phone(browser
 
 def test_an_actor_is_listed_and_stopped(browser, site):
     class Counter:
-        def one(self):
-            return 1
+        calls = 0
+
+        def count(self):
+            self.calls += 1
+            return self.calls
 
     handle = site.mesh.options(name="visits").actor(Counter)
-    assert handle.one().result() == 1
+    assert handle.count().result() == 1
     with opened(browser, f"{site.url}#/actors") as page:
         expect(page.get_by_role("row", name="visits")).to_contain_text("running")
+        follow(page, "visits")
+        expect(page.get_by_role("button", name="Cancel")).to_be_visible()
+        expect(page.get_by_role("button", name="Suspend")).to_have_count(0)
+        code, _, errors = finished(command(site, "suspend", shown_job(page)))
+        assert (code, "would lose its state" in errors) == (1, True)
+        assert handle.count().result() == 2
+        follow(page, "Actors")
         press(page, "Stop visits")
         press(page, "Stop actor")
         expect(page.get_by_role("row", name="visits")).to_contain_text("killed")

@@ -26,6 +26,7 @@ def suspend_command(
 
     Running tasks are stopped and later restart from the beginning, without using up a retry. Finished tasks
     stay finished. The suspension survives node restarts. To pause this computer instead, use `swarm pause`.
+    An actor or a process cannot be suspended, since it would lose its state.
     """
     _change(SUSPEND, identity, task, finish, home, mesh, as_json)
 

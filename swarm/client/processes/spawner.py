@@ -39,8 +39,7 @@ _PAUSE_S: Final = 0.02
 
 def _is_command(row: Mapping[str, Any]) -> bool:
     """Return whether a process belongs to a service or a schedule."""
-    namespace = str(row.get("namespace")).removesuffix(words.COPIES_SUFFIX)
-    return namespace in words.COMMAND_NAMESPACES and "command" in (row.get("meta") or {})
+    return words.is_command(row.get("namespace"), row.get("meta"))
 
 
 @final

@@ -31,7 +31,7 @@ from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.status.explanations import Explainer
 from swarm.scheduler.leader.status.job_rows import submission_time
 from swarm.scheduler.leader.status.usage import usage_of
-from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
+from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, why_not_suspended
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
 from swarm.scheduler.recovery.script_starts import record_pick_up
 from swarm.scheduler.recovery.takeover import Takeover
@@ -267,10 +267,12 @@ class Requests:
         return (ok, value)
 
     def _record_intent(self, op: str, args: dict[str, object], now: float) -> str:
-        """Cancel a job or one task of it, suspend it, or let it go on; return why a task cannot be so."""
+        """Cancel a job or one task of it, suspend it, or let it go on; return why that cannot be."""
         job, index = find_job(self._jobs, args.get("job")), args.get("task")
         if not isinstance(job, Job):
             return ""  # the answer says why
+        if op == "suspend" and (refusal := why_not_suspended(job)):
+            return refusal
         if index is None and op == "cancel" and args.get("abandon") is True:
             job.client.is_abandoned = job.has_unfinished() or not job.meta.is_session
             self._term.touched[job.job] = True

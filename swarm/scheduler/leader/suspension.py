@@ -7,6 +7,9 @@ different things, one of them counts for both afterwards.
 
 Running attempts of a job that stands still are taken back, and cost no retry; nothing new is given out. With
 a script the sessions stand still that it has: what it submitted is its work.
+
+An actor or a process cannot begin again where it was, so it is never suspended. A leader of 0.10 may have
+recorded that it is: then it runs on, and only its next start waits.
 """
 
 from __future__ import annotations
@@ -34,11 +37,28 @@ def next_value(value: int, mode: int) -> int:
     return value + (mode - value) % MODE_COUNT
 
 
+def mode_of(job: Job, value: int) -> int:
+    """Return the mode that a recorded value means for a job, or for a task of it."""
+    mode = value % MODE_COUNT
+    return FINISHES if mode == STANDS_STILL and job.meta.has_state else mode
+
+
 def mode_asked(op: str, args: dict[str, object]) -> int:
     """Return the mode that a question of SUSPENDING_OPS is for."""
     if op == "continue":
         return GOES_ON
     return FINISHES if args.get("finish") is True else STANDS_STILL
+
+
+def why_not_suspended(job: Job) -> str:
+    """Return why neither a job nor a task of it may be suspended, "" if they may."""
+    if not job.meta.has_state or job.end.verdict:
+        return ""
+    name = short(job.job)[:8]
+    why = "it would lose its state"
+    return (
+        f"job {name} is an actor or a process and cannot be suspended: {why}; `swarm cancel {name}` ends it"
+    )
 
 
 def suspend(jobs: dict[JobId, Job], job: Job, mode: int, records: JobRecords, now: float) -> None:
@@ -53,7 +73,7 @@ def suspend(jobs: dict[JobId, Job], job: Job, mode: int, records: JobRecords, no
     """
     for concerned in with_sessions(jobs, job):
         record = records.record(concerned.job)
-        if record is None or concerned.end.verdict:
+        if record is None or concerned.end.verdict or (concerned.meta.has_state and mode != GOES_ON):
             continue
         value = next_value(record.suspensions, mode)
         if value != record.suspensions:
@@ -89,7 +109,7 @@ def take_suspension(job: Job, records: JobRecords, is_lost: bool, unpacked_max: 
 
 def heed(job: Job, record: JobRecord, is_lost: bool = False, shortage: str = "") -> None:
     """Apply what the record says: let the job stand still or go on, and take back what runs of it."""
-    mode = STANDS_STILL if is_lost or record.is_oversized else record.suspensions % MODE_COUNT
+    mode = STANDS_STILL if is_lost or record.is_oversized else mode_of(job, record.suspensions)
     mode = FINISHES if shortage and mode == GOES_ON else mode
     is_suspended = mode != GOES_ON and not job.end.verdict
     job.pause.set_suspended(is_suspended)

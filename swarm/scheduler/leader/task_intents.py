@@ -21,7 +21,7 @@ from swarm.scheduler.jobs.groups import has_readers_left
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.state.end import VERDICT_DONE, VERDICT_FAILED, VERDICTS
 from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
-from swarm.scheduler.leader.suspension import GOES_ON, MODE_COUNT, STANDS_STILL, mode_asked, next_value
+from swarm.scheduler.leader.suspension import GOES_ON, STANDS_STILL, mode_asked, mode_of, next_value
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import SUSPENSIONS_MAX, TASK_INTENTS_MAX, JobRecords
 from swarm.scheduler.records.job_facts import JobRecord
@@ -89,7 +89,7 @@ def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> 
         if index not in job.tasks or not job.checkpoints.may_run(index):
             continue
         task = job.tasks[index]
-        mode = GOES_ON if value == IS_CANCELLED or is_done else value % MODE_COUNT
+        mode = GOES_ON if value == IS_CANCELLED or is_done else mode_of(job, value)
         is_news = (mode != GOES_ON) != (index in job.pause.tasks)
         if is_news:
             _set_suspended(job, task, mode != GOES_ON)

@@ -86,7 +86,7 @@ function actions(job) {
     then: (answer) => (location.hash = jobLink(answer)),
   });
   return h("span.pair",
-    job.state === "running" && actionButton("Suspend", "suspend", fields),
+    job.state === "running" && !job.is_process && actionButton("Suspend", "suspend", fields),
     job.state === "suspended" && actionButton("Continue", "continue", fields, { class: "primary" }),
     isActive(job) && button("Cancel", cancel, { class: "danger" }),
     job.may_retry && retry("Retry", false),
@@ -188,7 +188,7 @@ function taskDetail(job) {
     h(".toolbar",
       h("h2.line", task.name), stateOf(task), h("span.grow"),
       task.state === "running" && button("Show stack", () => loadStack(fields)),
-      isOpen && (task.state === "suspended" ? actionButton("Continue task", "continue", fields) : actionButton("Suspend task", "suspend", fields)),
+      isOpen && (task.state === "suspended" ? actionButton("Continue task", "continue", fields) : !job.is_process && actionButton("Suspend task", "suspend", fields)),
       isOpen && button("Cancel task", cancel, { class: "danger" })),
     h("dl.card.facts.sheet",
       fact("Name in commands", h("code", `${task.name}#${task.number}`)), fact("Node", task.node || "none"), fact("Attempts", task.attempts),

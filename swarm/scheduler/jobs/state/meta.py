@@ -8,7 +8,7 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.parentage import attempt_of, caller_of, life_of, parent_of
 from swarm.wire.job_part import ALLOWS_FAILURE, ALONE, AVOID, COMMANDS, DIGEST_KEY, HOME, STEPS
 from swarm.wire.messages import AUXILIARY
-from swarm.wire.processes import META_KEY
+from swarm.wire.processes import META_KEY, is_command
 from swarm.wire.snapshots import PAYLOAD_KEY
 
 _TEXT_MAX: Final = 200
@@ -23,6 +23,7 @@ class JobMeta:
         raw: the map as it came, for checkpoints and for the entries that the leader only passes on.
         is_known: whether the leader has read the map, and it is not empty.
         is_process: whether the job stands for a long-lived process; see `swarm.wire.processes`.
+        has_state: whether that is an actor or a spawned function, whose memory is lost if it is taken back.
         is_auxiliary, is_alone, allows_failure: see `AUXILIARY`, `ALONE` and `ALLOWS_FAILURE`.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         is_map: whether it was submitted as by `swarm map`.
@@ -52,6 +53,10 @@ class JobMeta:
 
         self.is_session: Final = raw.get("session") is True
         self.is_process: Final = META_KEY in raw
+        about = raw.get(META_KEY)
+        self.has_state: Final[bool] = isinstance(about, dict) and not is_command(
+            about.get("namespace"), about.get("meta")
+        )
         self.is_auxiliary: Final = raw.get(AUXILIARY) is True
         self.is_alone: Final = ALONE in raw
         self.is_in_order: Final = raw.get("in_order") is True

@@ -6,8 +6,10 @@ import pytest
 
 from swarm.core.ids import short
 from swarm.scheduler.leader.suspension import FINISHES, GOES_ON, STANDS_STILL, next_value
-from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import ANSWER, INTENT_SUSPEND, JOB_INTENT, RECORD_OFFER
+from swarm.wire.job_part import PROCESS_TAG, TaskOptions
+from swarm.wire.levels import LEVEL
+from swarm.wire.messages import ANSWER, CANCEL_ATTEMPTS, INTENT_SUSPEND, JOB_INTENT, RECORD_OFFER
+from swarm.wire.processes import BEGIN, FIND, META_KEY
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, bag, chain
 from tests.unit.scheduler.scheduler_env import SchedulerEnv, new_leader
 
@@ -131,3 +133,73 @@ def test_a_count_that_nobody_reaches_is_not_taken() -> None:
     record = env.records.record(JOB)
     assert record is not None
     assert record.suspensions == 0
+
+
+def start_process(env: SchedulerEnv, about: dict[str, object], **meta: object) -> None:
+    """Have OTHER_JOB run as a process on the node ONE."""
+    env.join(ONE, level=LEVEL)
+    options = TaskOptions(cpus=0, retries=2**30, tags=(PROCESS_TAG,))
+    env.submit(bag(1, options=options, **{META_KEY: about}, **meta), job=OTHER_JOB)
+    env.take_given(1, ONE)
+    env.ask(BEGIN, ONE, pid=OTHER_JOB, token=1)
+    assert answer(env) == 1
+
+
+def expect_first_life(env: SchedulerEnv) -> None:
+    assert repr(OTHER_JOB) not in repr(env.take(CANCEL_ATTEMPTS))
+    assert env.job(OTHER_JOB).tasks[0].running == {1: ONE}
+    env.ask(FIND, pid=OTHER_JOB)
+    row = answer(env)
+    assert isinstance(row, dict)
+    assert (row["state"], row["restarts"]) == ("running", 0)
+
+
+@pytest.mark.parametrize("how", [{}, {"task": 0}, {"finish": True}])
+@pytest.mark.parametrize("max_restarts", [0, -1])
+@pytest.mark.parametrize("kind", ["actor", "process"])
+def test_what_would_lose_its_state_is_not_suspended(kind: str, max_restarts: int, how: dict) -> None:
+    env = SchedulerEnv(0)
+    start_process(env, {"kind": kind, "max_restarts": max_restarts, "namespace": "service"})
+    env.ask("suspend", job=OTHER_JOB, **how)
+    assert "would lose its state" in str(answer(env))
+    assert not env.job(OTHER_JOB).pause.is_suspended
+    expect_first_life(env)
+
+
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_a_suspension_that_an_older_leader_recorded_stops_no_actor(is_whole: bool) -> None:
+    env = SchedulerEnv(0)
+    start_process(env, {"kind": "actor", "max_restarts": -1})
+    if is_whole:
+        env.records.intend(OTHER_JOB, INTENT_SUSPEND, STANDS_STILL, env.now)
+    else:
+        env.records.intend_for_tasks(OTHER_JOB, {0: STANDS_STILL})
+    new_leader(env)
+    env.report(ME)
+    env.report(ONE, [(OTHER_JOB, 0, 1)])
+    expect_first_life(env)
+    env.ask("continue", job=OTHER_JOB, task=None if is_whole else 0)
+    answer(env)
+    assert (env.job(OTHER_JOB).pause.is_suspended, env.job(OTHER_JOB).pause.tasks) == (False, {})
+    expect_first_life(env)
+
+
+def test_an_actor_goes_on_while_its_script_is_suspended() -> None:
+    env = SchedulerEnv(0)
+    start_process(env, {"kind": "actor"}, parent=short(JOB), session_number=0, life=0)
+    env.submit(bag(1))
+    env.ask("suspend", job=JOB)
+    answer(env)
+    assert (env.job().pause.is_suspended, env.job(OTHER_JOB).pause.is_suspended) == (True, False)
+    expect_first_life(env)
+
+
+@pytest.mark.parametrize("namespace", ["service", "cron", "service-copy"])
+def test_a_command_is_stopped_and_started_again(namespace: str) -> None:
+    env = SchedulerEnv(0)
+    start_process(env, {"max_restarts": -1, "namespace": namespace, "meta": {"command": "serve"}})
+    env.ask("suspend", job=OTHER_JOB)
+    assert env.take_cancelled(ONE) == [(0, 1)]
+    env.take_given(0)
+    env.ask("continue", job=OTHER_JOB)
+    env.take_given(1, ONE)
