@@ -41,7 +41,7 @@ _NUMBERS: Final = (
     *("uptime_s", "node_uptime_s", "time", "memory_total", "memory_used", "swap_total", "swap_used"),
     *("load", "temperature", "battery", "slots_free", "stored_bytes"),
 )
-_TEXTS: Final = ("host", "kernel", "version", "reason", "mode")
+_TEXTS: Final = ("host", "kernel", "version", "reason", "mode", "transfers_mode")
 _RATES: Final = ("cpu", "cores", "received_bytes_s", "sent_bytes_s")
 
 

@@ -151,4 +151,5 @@ def _sample(node: Assembly) -> dict[str, object]:
         SLOTS_FREE: capacity[SLOTS_FREE],
         REASON: capacity[REASON],
         "mode": node.owner.computing()["mode"],
+        "transfers_mode": node.owner.transfers_mode(),
     }

@@ -10,7 +10,7 @@ import ssl
 import sys
 import zipfile
 from types import SimpleNamespace
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import networkx as nx
 import pytest
@@ -32,6 +32,7 @@ expect = pytest.importorskip("playwright.sync_api", reason="the browser tests ne
 
 SCRIPT = "<img src=x onerror=alert(1)>"
 PHONE = {"width": 360, "height": 740}
+CUT_TEXTS = "all => all.filter(one => one.scrollWidth > one.clientWidth).map(one => one.textContent)"
 GATED = 'echo "at $0"; until [ -e "$1/$0" ]; do sleep 0.1; done; echo "$0" > out.txt'
 
 
@@ -269,6 +270,9 @@ def test_a_script_fails_is_fixed_and_reuses_its_tasks(browser, site, tmp_path):
         follow(page, "Tasks")
         press(page, "reused")
         expect(page.locator("tbody .badge")).to_have_text(["reused"] * 3)
+        press(page, "not reused")
+        expect(page.get_by_role("row", name="retrain 1")).to_be_visible()
+        expect(page.locator("tbody .is-reused")).to_have_count(0)
 
 
 FITS = """
@@ -299,6 +303,42 @@ def test_a_fan_out_is_one_box_that_opens(browser, site, tmp_path):
         page.locator('[data-stage="fit"]').first.click()
         press(page, "failed")
         expect(page.locator("tbody tr")).to_have_text([re.compile(r"^fit\[7\]")])
+        page.locator("td a").click()
+        expect(page.get_by_role("heading", level=2)).to_have_text("fit[7]")
+        page.go_back()
+        expect(page.locator("tbody tr")).to_have_text([re.compile(r"^fit\[7\]")])
+
+
+GIVES_UP = """
+import networkx, sys, swarm
+graph = networkx.DiGraph()
+graph.add_node("seven", task=lambda: 7)
+graph.add_node("eight", task=lambda: 8)
+with swarm.connect() as mesh:
+    mesh.run_graph(graph).results()
+print("what it printed")
+with open("made.txt", "w") as file:
+    file.write("made")
+sys.exit(int(sys.argv[1]))
+"""
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_a_script_shows_its_own_end_beside_its_graph(browser, site, tmp_path, code):
+    (tmp_path / f"ends{code}.py").write_text(GIVES_UP)
+    words = ["-m", "swarm", "submit", "--home", str(site.leader.home.root), f"ends{code}.py", "--", str(code)]
+    submit = site.host.spawn("sh", "-c", 'cd "$0" && exec "$@"', str(tmp_path), site.host.python, *words)
+    assert finished(submit)[0] == code
+    with opened(browser, f"{site.url}#/jobs") as page:
+        follow(page, f"ends{code}.py")
+        expect(page.locator(".totals .large")).to_have_text("Failed" if code else "100%")
+        expect(page.locator(".totals dl")).to_contain_text("Failedthe script" if code else "Failed0")
+        follow(page, "Results")
+        results = page.get_by_role("region", name="Results")
+        expect(results).to_contain_text("what it printed")
+        if not code:
+            page.get_by_label("Filter results").fill("ends0.py#0")
+            expect(results.locator("tbody tr")).to_have_text([re.compile("^ends0.py#0")])
 
 
 def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp_path):
@@ -332,6 +372,17 @@ def test_a_pause_shows_on_the_node_its_task_and_in_the_events(browser, site, tmp
         expect(page.locator("tbody tr")).to_contain_text(changes)
 
 
+def test_paused_transfers_are_marked_and_resumed(browser, site):
+    site.nodes["pc"].ask("pause", {"network": True})
+    with opened(browser, site.url) as page:
+        follow(page, "pc")
+        expect(page.get_by_role("heading", level=1)).to_contain_text("transfers paused")
+        expect(page.get_by_role("button", name="Resume", exact=True)).to_be_disabled()
+        press(page, "Resume transfers")
+        expect(page.get_by_role("heading", level=1)).not_to_contain_text("transfers paused")
+    assert site.nodes["pc"].ask("policy")["transfers_mode"] == "auto"
+
+
 def test_a_job_is_cancelled_and_retried(browser, site, tmp_path):
     job = gated_job(site, tmp_path, ["only"], "twice")
     with opened(browser, f"{site.url}#/jobs/{job}") as page:
@@ -339,10 +390,23 @@ def test_a_job_is_cancelled_and_retried(browser, site, tmp_path):
         press(page, "Cancel job")
         expect(job_state(page)).to_have_text("cancelled")
         site.jobs[-1].results(return_exceptions=True)  # else closing the mesh would raise it
+        follow(page, "Tasks")
+        press(page, "not run")
+        expect(page.locator("tbody .badge")).to_have_text(["cancelled"])
         (tmp_path / "only").touch()
         press(page, "Retry")
+        expect(page.locator(".toasts")).to_contain_text(re.compile("runs 1 of 1 task again.*swarm results"))
         expect(job_state(page)).to_have_text("done")
         assert job not in page.url
+
+
+def test_a_task_that_was_stopped_is_not_offered_for_debugging(browser, site, tmp_path):
+    job = gated_job(site, tmp_path, ["stopped"], "stopped by hand")
+    site.mesh.get_job(job).cancel("stopped")
+    site.jobs[-1].results(return_exceptions=True)
+    with opened(browser, f"{site.url}#/jobs/{job}") as page:
+        expect(page.locator(".failure summary")).to_contain_text("cancelled")
+        expect(page.locator(".next")).to_have_text(re.compile("^Retry runs"))
 
 
 def test_names_logs_and_tracebacks_stay_text(browser, site):
@@ -434,6 +498,7 @@ def test_long_output_and_a_long_folder_have_a_way_to_the_rest_on_a_phone(browser
         page.get_by_label("Command").fill("seq 30000")
         press(page, "Run")
         expect(page.locator(".target .badge")).to_have_text("done")
+        expect(page.locator(".target")).to_contain_text("exited with 0")
         link = urlsplit(page.get_by_role("link", name="Open the log").get_attribute("href"))
         assert fetch(site.url, f"{link.path}?{link.query}")[2].split() == [b"%d" % n for n in range(1, 30001)]
         press(page, "Close")
@@ -471,14 +536,23 @@ def test_an_actor_is_listed_and_stopped(browser, site):
 
 def test_files_are_shown_with_their_copies(browser, site):
     files = FileSystem(site.mesh)
-    files.write_bytes(f"/a b/{SCRIPT}", bytes(2000), copies=4)
+    files.write_bytes(f"/a b/{SCRIPT}", bytes(2000), copies=5)
     with opened(browser, f"{site.url}#/files") as page:
         expect(page.get_by_label("All files")).to_contain_text("in 1 file")
-        expect(page.get_by_label("All files")).to_contain_text("Blocks that lack a copy1")
+        expect(page.get_by_label("All files")).to_contain_text("Missing copies of blocks2")
         page.get_by_role("link", name="a b/").click()
-        expect(page.get_by_role("row", name=SCRIPT)).to_contain_text("3 of 4")
+        expect(page.get_by_role("row", name=SCRIPT)).to_contain_text("3 of 5")
         files.remove("/a b", recursive=True)
         expect(page.get_by_role("row", name=SCRIPT)).to_have_count(0)
+
+
+def test_totals_and_a_deep_folder_are_readable_on_a_phone(browser, site):
+    files, folder = FileSystem(site.mesh), "/deep" + "/measurements_of_the_year" * 5
+    files.write_bytes(f"{folder}/one", bytes(2000), copies=5)
+    with opened(browser, f"{site.url}#/files/{quote(folder, safe='')}", viewport=PHONE) as page:
+        expect(page.get_by_label("All files")).to_contain_text("names their files")
+        assert page.locator("html, h1, .tile p").evaluate_all(CUT_TEXTS) == []
+    files.remove("/deep", recursive=True)
 
 
 def test_a_node_shows_its_sensors_and_processes(browser, site):
@@ -559,6 +633,15 @@ def test_any_mesh_fits_a_phone_and_works_by_keyboard(browser, count):
         if count == 1:
             page.get_by_role("link", name="desktop-1").press("Enter")
             expect(page.locator(".times").first).to_contain_text("10 min")
+
+
+def test_a_long_name_of_a_node_is_whole_on_a_phone(browser, monkeypatch):
+    name = "raspberry_pi_behind_the_washing_machine_in_the_cellar"
+    monkeypatch.setattr("tests.dashboards.MACHINES", [(name, 4, 4, "aarch64", "wired")])
+    with served(GeneratedMesh(1)) as url, opened(browser, url, viewport=PHONE) as page:
+        follow(page, f"{name}-1")
+        expect(page.get_by_role("heading", level=1)).to_contain_text(name)
+        assert page.locator("html, h1, h1 .name").evaluate_all(CUT_TEXTS) == []
 
 
 def test_thirteen_real_nodes_are_a_table_that_agrees_with_the_command(browser):

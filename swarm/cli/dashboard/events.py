@@ -10,6 +10,7 @@ import contextlib
 import math
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Final, final
@@ -75,7 +76,7 @@ class History:
 
 def merged(logs: dict[str, list[Row]], nodes: list[Row]) -> list[Row]:
     """Return ``time``, ``kind``, ``node`` and ``text`` of each event, oldest first, given logs by node id."""
-    lines = [line for witness, log in logs.items() for line in _account(witness, log, nodes)]
+    lines = [line for witness in logs for line in _account(witness, logs, nodes)]
     lines.sort(key=lambda line: line["at"])
     seen = {line["member"]: {"name": line.get("name"), "state": "left"} for line in lines if "member" in line}
     seen |= {node["id"]: node for node in nodes}
@@ -90,18 +91,29 @@ def merged(logs: dict[str, list[Row]], nodes: list[Row]) -> list[Row]:
     return events
 
 
-def _account(witness: str, log: list[Row], nodes: list[Row]) -> list[Row]:
+def _account(witness: str, logs: dict[str, list[Row]], nodes: list[Row]) -> list[Row]:
     """Return the lines of a log with ``witness``, ``at`` and ``uptime_s``, and joint losses as one line.
 
-    A node that is unplugged sees all others vanish, and cannot know whether they have failed.
+    A node that is unplugged sees all others vanish, as does the last survivor. Only a node that was lost and
+    has kept running tells the two apart.
     """
+    log = logs[witness]
     # The log may begin after a node has joined, so those that it does not name are taken to be there.
-    present = {node["id"] for node in nodes if is_present(node)}
-    present -= {witness, *[line.get("member") for line in log]}
+    present_now = {node["id"] for node in nodes if is_present(node)}
+    present = present_now - {witness, *[line.get("member") for line in log]}
+
+    def has_kept_running(loss: Row) -> bool:
+        member, lost_at = loss["member"], loss["at"]
+        seen = [_at(line) for line in log if line["event"] == "member_alive" and line["member"] == member]
+        back_at = min([at for at in seen if at > lost_at], default=math.inf)
+        starts = [_at(line) for line in logs.get(member, []) if line["event"] == "daemon_ready"]
+        has_restarted = any([lost_at < at < back_at + SAME_S for at in starts])
+        return (back_at < math.inf or member in present_now) and not has_restarted
+
     started_at = -math.inf
     lines: list[Row] = []
     for logged in log:
-        event, at = logged["event"], datetime.fromisoformat(logged["time"]).timestamp()
+        event, at = logged["event"], _at(logged)
         if event == "daemon_ready":
             started_at = at
         lines.append({**logged, "witness": witness, "at": at, "uptime_s": at - started_at})
@@ -110,11 +122,15 @@ def _account(witness: str, log: list[Row], nodes: list[Row]) -> list[Row]:
         elif event in _DEPARTURES:
             present.discard(logged["member"])
         if event == "member_dead" and not present:
-            lines = _with_cut_off(lines)
+            lines = _with_cut_off(lines, has_kept_running)
     return lines
 
 
-def _with_cut_off(lines: list[Row]) -> list[Row]:
+def _at(line: Row) -> float:
+    return datetime.fromisoformat(line["time"]).timestamp()
+
+
+def _with_cut_off(lines: list[Row], has_kept_running: Callable[[Row], bool]) -> list[Row]:
     last = lines[-1]
     recent = [
         line
@@ -123,8 +139,9 @@ def _with_cut_off(lines: list[Row]) -> list[Row]:
         and line["at"] >= last["at"] - CUT_OFF_S
         and line.get("before") in ("alive", "suspect")
     ]
-    lost = {line["member"]: line["name"] for line in recent if line["event"] == "member_dead"}
-    if len(lost) < 2:
+    losses = [line for line in recent if line["event"] == "member_dead"]
+    lost = {line["member"]: line["name"] for line in losses}
+    if len(lost) < 2 or not any(map(has_kept_running, losses)):
         return lines
     cut_off = {key: last[key] for key in ("time", "at", "witness")} | {"event": "cut_off", "lost": lost}
     cut_off["verdicts"] = {_verdict(line, last["witness"]) for line in recent}

@@ -38,7 +38,12 @@ QUICK_TASKS_MAX: Final = 5000
 REUSED_S: Final = 15.0
 WIDTHS: Final = (320, 2400)
 _RANKS: Final = {"failed": 0, "running": 1, "frozen": 1}
-_FILTERED_AS: Final = {"ready": "waiting", "suspended": "waiting", "frozen": "running"}
+_FILTERED_AS: Final = {
+    "ready": "waiting",
+    "suspended": "waiting",
+    "frozen": "running",
+    "cancelled": "not run",
+}
 
 
 @final
@@ -193,13 +198,11 @@ class _Part:
     def matching(self, search: str, wanted: str, stage: str) -> dict[int, str]:
         """Return the states of the tasks that pass three filters, each of which may be empty."""
         model = self.model
+        by_reuse = {"reused": model.reused, "not reused": model.not_reused}.get(wanted, ())
         return {
             task: state
             for task, state in model.states().items()
-            if (
-                wanted in ("", _FILTERED_AS.get(state, state))
-                or (wanted == "reused" and task in model.reused)
-            )
+            if (wanted in ("", _FILTERED_AS.get(state, state)) or task in by_reuse)
             and stage in ("", model.all_groups[model.tasks[task].group].name)
             and (not search or search.casefold() in self._label(task).casefold())
         }

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import threading
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, final
 
@@ -17,6 +19,8 @@ from swarm.client.management.results import CREATED, FILE, Result, has_files, is
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
+from swarm.client.views.job_model import JobModel
+from swarm.core.errors import SwarmError
 
 PREVIEW_SIZE_MAX: Final = 200
 RESULT_SIZE_MAX: Final = 20_000
@@ -41,7 +45,7 @@ class Results:
         own = _kept(mesh, row["job"])
         tasks = [(row["job"], results) for results in own]
         tasks += [(job, results) for job in started_jobs(row) for results in _kept(mesh, job)]
-        found = [(job, results) for job, results in tasks if search in results[0].name.casefold()]
+        found = _matching(mesh, tasks, search)
         size = sum([result.size for results in own for result in results])
         answer = {
             "results": _rows(mesh, found[page_of(wish)]),
@@ -90,6 +94,20 @@ def _kept(mesh: Mesh, job: str) -> list[list[Result]]:
     return [results for results in listing if any([result.size for result in results])]
 
 
+def _matching(
+    mesh: Mesh, tasks: list[tuple[str, list[Result]]], search: str
+) -> list[tuple[str, list[Result]]]:
+    """Return the tasks whose names contain some text; with a "#", as the page shows them: ``name#number``."""
+    runners = {results[0].job for _, results in tasks} if "#" in search else set()
+    known = {runner: JobModel(runner).refresh(asker(mesh)).tasks for runner in runners}
+
+    def label(result: Result) -> str:
+        row = known.get(result.job, {}).get(result.task)
+        return result.name if row is None else f"{result.name}#{row.number}"
+
+    return [(job, results) for job, results in tasks if search in label(results[0]).casefold()]
+
+
 def _rows(mesh: Mesh, tasks: list[tuple[str, list[Result]]]) -> list[Row]:
     # After a retry, a task's index is that in the job that ran it.
     by_runner: dict[bytes, list[int]] = {}
@@ -116,7 +134,7 @@ def _is_file(result: Result) -> bool:
 
 def preview_of(results: list[Result]) -> str:
     """Return the beginning of a task's results as text; large ones and files are only named."""
-    text = ", ".join([_preview(result) for result in results if result.size])
+    text = ", ".join([_preview(result) for result in sorted(results, key=_is_file) if result.size])
     if len(text) <= RESULT_SIZE_MAX:
         return text
     return f"{text[:RESULT_SIZE_MAX]}…\n(the Results tab has the whole as a download)"
@@ -125,6 +143,9 @@ def preview_of(results: list[Result]) -> str:
 def _preview(result: Result) -> str:
     if _is_file(result):
         return result.key()
+    if result.data is None and result.pieces and result.size <= RESULT_SIZE_MAX:
+        with contextlib.suppress(SwarmError):  # its node is away; the size is still known
+            result = replace(result, data=b"".join(result.content()))
     if result.data is None:
         return f"<{size_text(result.size)}>"
     value = result.value()

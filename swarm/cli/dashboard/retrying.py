@@ -66,8 +66,10 @@ def retry(feed: Feed, options: MeshOptions, folder: Path, identity: str, is_upda
         for job in {*_JOB.findall(text)} - {earlier}:
             with contextlib.suppress(Refused):  # it is named before it is sent
                 job_row(feed.call, job)
-                notes = [line for line in lines if line.startswith("warning: ")]
-                if destination is not None:
+                notes = [line for line in lines if line.startswith(("warning: ", f"job {job} runs "))]
+                if destination is None:
+                    notes.append(f"`swarm results {job[:8]} --save DIR` saves its results and files")
+                else:
                     notes.append(f"the job's files will be saved in {destination.folder}")
                 return {"job": job, "notice": "; ".join(notes)}
         if has_ended:

@@ -234,7 +234,9 @@ class Run:
     def _step(self, job: ClientJob, calls: NodeCalls, then: str, ended: dict[str, SwarmError | None]) -> None:
         for node, error in ended.items():
             target = self._targets[node]
-            if error is None:
+            if error is None and then == "done":
+                target.end(then, "; ".join(filter(None, [target.note, "exited with 0"])))
+            elif error is None:
                 target.state = then
             elif node in self._stopping:
                 target.end("stopped")

@@ -168,8 +168,9 @@ class Server:
             op, job = path.removeprefix("/api/"), field(fields, "job", "")
             await _in_thread(change_job, self._feed.call, op, job, None if task == NO_TASK else task)
         elif path in ("/api/pause", "/api/resume"):
-            node = field(await exchange.read_json(), "node", "")
-            answer = {"notice": await _in_thread(self._pause_or_resume, node, path.removeprefix("/api/"))}
+            fields, op = await exchange.read_json(), path.removeprefix("/api/")
+            node, network = field(fields, "node", ""), field(fields, "network", False)
+            answer = {"notice": await _in_thread(self._pause_or_resume, node, op, network)}
         elif path == "/api/retry":
             fields = await exchange.read_json()
             job, is_update = field(fields, "job", ""), field(fields, "update", False)
@@ -186,11 +187,14 @@ class Server:
             raise HttpError(404, "there is no such action")
         await exchange.send_json(answer)
 
-    def _pause_or_resume(self, node: str, op: str) -> str:
+    def _pause_or_resume(self, node: str, op: str, network: bool) -> str:
         for row in self._feed.call("nodes", {"absent": True}):
             if row["id"] == node:
                 reach = find_reach("", self._options.mesh, self._options.home)
-                return computing_text(row["name"], ask_daemon(reach, row, op, {})["reason"])
+                view = ask_daemon(reach, row, op, {"network": True} if network else {})
+                if network:
+                    return computing_text(row["name"], view["transfers"], "transferring objects")
+                return computing_text(row["name"], view["reason"])
         raise HttpError(404, "there is no such node")
 
     def _stack(self, job: str, task: str) -> Row:

@@ -172,6 +172,7 @@ class JobModel:
         self._states = b""
         self._indexes: Sequence[int] = ()
         self._run_count = 0
+        self._pages: list[Mapping[str, Any]] = []  # whose runs wait for the names of their tasks
         self.all_groups: list[Group] = []
         self.tasks: dict[int, TaskRow] = {}
         self.edges: Counter[tuple[int, int]] = Counter()
@@ -210,9 +211,11 @@ class JobModel:
             key: value for key, value in answer.items() if key not in ("id", "history", "running", "held")
         }
         self._take_tasks(page["tasks"])
-        self._take_runs(page)
+        self._pages.append(page)
         if "states" not in page:
             return True
+        while self._pages:
+            self._take_runs(self._pages.pop(0))
         self._take_running(answer.get("running", []))
         self._states, self._indexes = page["states"], page["indexes"] or range(len(page["states"]))
         self.reused = set(page.get("reused", ()))

@@ -318,6 +318,10 @@ class Owner:
         until = self._computing.until_text(self._clock())
         return {"mode": self._computing.mode, "until": until, "reason": self.decision.reason}
 
+    def transfers_mode(self) -> str:
+        """Return what the owner has said about copying objects."""
+        return self._copying.mode
+
     def _view(self) -> dict[str, object]:
         """Return what `swarm policy --json` shows."""
         now, policy = self._clock(), self._policy

@@ -33,7 +33,7 @@ function tiles(usage) {
   return h("section.tiles", { "aria-label": "All files" },
     tile("Size", format.bytes(usage.size), `in ${format.counted(usage.files, "file")}`),
     tile("Stored", format.bytes(usage.stored), "with all copies"),
-    tile("Blocks that lack a copy", format.count(usage.missing), usage.missing > 0 && "see the column Copies", usage.missing ? "warning" : "muted"),
+    tile("Missing copies of blocks", format.count(usage.missing), usage.missing > 0 && "swarm fs du --json names their files", usage.missing ? "warning" : "muted"),
     tile("Unreadable blocks", format.count(usage.lost), usage.lost > 0 && "swarm fs check names their files", usage.lost ? "bad" : "muted"));
 }
 
@@ -50,7 +50,7 @@ export function view(args) {
   return [
     usage && tiles(usage),
     h(".toolbar",
-      h("h1.grow.line", folder === "/" ? "Files" : folder),
+      h("h1.grow", folder === "/" ? "Files" : folder),
       folder !== "/" && h("a", { href: link(folder.slice(0, folder.lastIndexOf("/")) || "/") }, "Up")),
     topicError() || (!rows && waiting()),
     rows?.length > 0 && table(COLUMNS, rows, { key: (row) => row.path }),

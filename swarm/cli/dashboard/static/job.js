@@ -1,15 +1,16 @@
-// One job: its progress, its groups of tasks, and a panel. Routes: ID, ID/PANEL and ID/task/INDEX.
+// One job: its progress, its groups of tasks, and a panel. Routes: ID, ID/PANEL and ID/task/INDEX/PART,
+// where PART is the job that has the task, if that is one which ID has started.
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { jobLink, jobName, timeLeft } from "./jobs.js";
+import { jobBar, jobLink, jobName, timeLeft } from "./jobs.js";
 import { act, change, confirmThen, request, store, url } from "./store.js";
 import {
   actionButton, argumentsOf, badge, button, choice, empty, fact, pager, progress, search, table, terminal, topicError, waiting,
 } from "./widgets.js";
 
 const PANELS = { timeline: "Timeline", graph: "Graph", tasks: "Tasks", logs: "Logs", results: "Results" };
-const TASK_STATES = ["running", "waiting", "done", "failed"];
+const CANCELLED = "it was cancelled"; // the error of a task that somebody stopped
 const GROUPS_MAX = 8;
 const ERROR_SIZE_MAX = 160;
 const CARD_BORDERS = 2;
@@ -18,11 +19,14 @@ let page = { job: "" };
 const shortened = (text) => (text.length > ERROR_SIZE_MAX ? `${text.slice(0, ERROR_SIZE_MAX)}…` : text);
 const isActive = (job) => job.state === "running" || job.state === "suspended";
 
-export function wish([job, panel = "timeline", task]) {
+// It stays on the page of the whole job, so that the way back finds the filters as they were.
+const taskLink = (row) => `#/jobs/${page.job}/task/${row.task}/${row.job}`;
+
+export function wish([job, panel = "timeline", task, part = job]) {
   if (page.job !== job) {
     page = { job, tasks: { search: "", state: "", stage: "" }, plots: {}, log: { search: "" }, stack: null, allGroups: false, results: { search: "" } };
   }
-  if (panel === "task") return { topic: "job", job, task: Number(task) || 0 };
+  if (panel === "task") return { topic: "job", job: part, task: Number(task) || 0 };
   const main = document.querySelector("main");
   const width = Math.floor(main ? main.clientWidth - 2 * parseFloat(getComputedStyle(main).paddingLeft) : innerWidth) - CARD_BORDERS;
   const more = { timeline: { ...page.plots, width }, graph: page.plots, tasks: page.tasks, logs: page.log };
@@ -38,13 +42,13 @@ function newest(id) {
   return { ...detailed, ...(isNewer && live) };
 }
 
-export function view([id, panel = "timeline", task]) {
+export function view([id, panel = "timeline", task, part = id]) {
   const job = newest(id);
   const failures = store.topic?.failures ?? [];
   const back = h("a.back", { href: "#/jobs" }, "Jobs");
   if (!job) return [back, topicError() || waiting()];
   const tab = ([name, label]) => h("a", { href: `${jobLink(job)}/${name}`, "aria-current": (name === panel || `${panel}s` === name) && "page" }, label);
-  const isHere = panel === "task" ? store.topic?.task?.task === Number(task) : store.topic?.panel === panel;
+  const isHere = panel === "task" ? store.topic?.task?.task === Number(task) && store.topic.task.job.startsWith(part) : store.topic?.panel === panel;
   const draw = { timeline: plots, graph: plots, tasks: taskList, logs: searchedLog, results, task: taskDetail }[panel];
   return [
     back,
@@ -55,10 +59,10 @@ export function view([id, panel = "timeline", task]) {
     topicError(),
     h("section.card.summary", { class: job.groups.length > 1 && "split" }, totals(job), job.groups.length > 1 && groups(job)),
     panel !== "task" && failures.length > 0 && h(".stack", failures.map((row, index) => failure(row, index === 0 && panel === "timeline"))),
-    panel !== "task" && job.may_retry && nextSteps(job),
+    panel !== "task" && job.may_retry && nextSteps(job, failures),
     expiredWork(job),
     h("nav.tabs", { key: "panels", "aria-label": "Panels" }, Object.entries(PANELS).map(tab)),
-    h("section", { key: `${panel}/${task}`, "aria-label": PANELS[panel], "aria-busy": String(!isHere) }, isHere && draw ? draw(job) : !store.topic?.error && waiting()),
+    h("section", { key: `${panel}/${task}/${part}`, "aria-label": PANELS[panel], "aria-busy": String(!isHere) }, isHere && draw ? draw(job) : !store.topic?.error && waiting()),
   ];
 }
 
@@ -69,10 +73,10 @@ function expiredWork(job) {
     h("p.note", "The list of the script's tasks has expired; the counts and the first failures remain."));
 }
 
-function nextSteps(job) {
+function nextSteps(job, failures) {
   const command = (words) => h("code", `swarm ${words} ${job.job.slice(0, 8)}`);
   return h("p.note.next",
-    job.tasks.failed > 0 && [command("debug"), " stops at the task's error. "],
+    job.tasks.failed > 0 && failures.some((row) => row.error !== CANCELLED) && [command("debug"), " stops at the task's error. "],
     "Retry runs the code and files as they were first sent. ",
     job.may_update ? ["After a fix, Retry with changes or ", command("retry --update"), " runs them as they are now."] : "After a fix, submit it again.");
 }
@@ -98,16 +102,18 @@ function totals(job) {
   const unit = job.chunks ? "item" : "task";
   const rest = Math.max(0, total - done - failed - running);
   const times = [job.wall_s != null && `${isActive(job) ? "" : "took "}${format.duration(job.wall_s)}`, timeLeft(job)];
+  const [share, whole] = isOpen ? [format.count(done), `${unit}s so far`] : [`${Math.floor((100 * done) / (total || 1))}%`, `of ${format.counted(total, unit)}`];
+  const isOwnFailure = job.state === "failed" && !failed; // the counts are those of its work, which has not failed
   return h(".totals",
     h("p.pair",
-      h("strong.large", isOpen ? format.count(done) : `${Math.floor((100 * done) / (total || 1))}%`),
-      h("span.muted.grow", isOpen ? `${unit}s so far` : `of ${format.counted(total, unit)}`),
+      h("strong.large", { class: isOwnFailure && "bad" }, isOwnFailure ? "Failed" : share),
+      h("span.muted.grow", isOwnFailure ? `after ${format.counted(done, unit)}` : whole),
       h("span", times.filter(Boolean).join(" · "))),
-    progress(job.tasks, "Progress"),
+    jobBar(job, "Progress"),
     h("dl.facts",
       fact("Done", [format.count(done), job.reused > 0 && h("span.muted", ` (${format.count(job.reused)} reused)`)]), fact("Running", format.count(running)),
       fact(isActive(job) ? "Waiting" : "Not run", format.count(rest)),
-      fact("Failed", h("span", { class: failed > 0 && "bad" }, format.count(failed)))),
+      fact("Failed", h("span", { class: (failed > 0 || isOwnFailure) && "bad" }, isOwnFailure ? `the ${"script" in job ? "script" : "job"}` : format.count(failed)))),
     Object.entries(job.not_reused ?? {}).map(([why, count]) => h("p.note", `${format.count(count)} not reused, because ${why}.`)),
     job.usage_line && h("p.usage", `${isActive(job) ? "So far it" : "It"} ${job.usage_line}`),
     job.submitted_at && h("p.note", `Submitted ${format.date(job.submitted_at)}`, job.ended_at && `, ended ${format.date(job.ended_at)}`),
@@ -136,7 +142,7 @@ function failure(row, isOpen) {
   return h("details.card.failure", { key: `${row.job}/${row.task}`, open: isOpen },
     h("summary", h("strong", format.taskName(row)), ` failed${row.node && ` on ${row.node}`}: ${shortened(row.error_line ?? row.error)}`),
     row.traceback && h("pre.traceback", { tabindex: 0 }, row.traceback),
-    h("a", { href: `${jobLink(row)}/task/${row.task}` }, "Show the task and its output"));
+    h("a", { href: taskLink(row) }, "Show the task and its output"));
 }
 
 function plots(job) {
@@ -156,9 +162,8 @@ function plots(job) {
 const stateOf = (row) => badge(row.is_reused ? "reused" : row.state);
 
 function taskList(job) {
-  const link = (row) => `${jobLink(row)}/task/${row.task}`;
   const columns = [
-    { title: "Task", class: "wraps", cell: (row) => h("a", { href: link(row) }, format.taskName(row)) },
+    { title: "Task", class: "wraps", cell: (row) => h("a", { href: taskLink(row) }, format.taskName(row)) },
     { title: "Arguments", class: "wide cut main", cell: argumentsOf },
     { title: "State", cell: stateOf },
     { title: "Node", class: "cut", cell: (row) => row.node },
@@ -168,13 +173,16 @@ function taskList(job) {
   const { tasks, found } = store.topic;
   if (tasks.some((row) => row.not_reused)) columns.push({ title: "Not reused, because", class: "wide wraps", cell: (row) => row.not_reused });
   const filter = page.tasks;
-  const states = [...TASK_STATES, ...(job.reused ? ["reused"] : [])];
+  const states = [
+    "running", "waiting", "done", "failed",
+    job.groups.some((group) => group.cancelled) && "not run", job.reused && "reused", Object.keys(job.not_reused ?? {}).length && "not reused",
+  ].filter(Boolean);
   return [
     h(".toolbar",
       search(filter, "Filter tasks"),
       filter.stage && button(`Stage ${filter.stage} ✕`, () => showStage(job, ""), { class: "small" }),
       choice("State", [["", "All"], ...states.map((state) => [state, state])], filter.state, (state) => Object.assign(filter, { state, first: 0 }))),
-    tasks.length ? table(columns, tasks, { key: (row) => `${row.job}/${row.task}`, link }) : empty("No task matches. A session forgets ended tasks whose futures were dropped."),
+    tasks.length ? table(columns, tasks, { key: (row) => `${row.job}/${row.task}`, link: taskLink }) : empty("No task matches. A session forgets ended tasks whose futures were dropped."),
     pager(filter, found),
   ];
 }
@@ -195,7 +203,7 @@ function taskDetail(job) {
       task.duration_s > 0 && fact("Time", format.duration(task.duration_s)),
       task.progress != null && fact("Progress", `${format.percent(task.progress)} ${task.doing}`)),
     task.arguments && h("p.note", "Arguments: ", h("code", task.arguments)),
-    page.stack?.task === task.task && [
+    page.stack?.task === task.task && page.stack.job === task.job && [
       h("p.note", { role: "status" }, page.stack.note),
       page.stack.text && h("pre.card.traceback", { tabindex: 0, role: "region", "aria-label": "Stack" }, page.stack.text)],
     task.why && task.why !== task.error && h("p.note", task.why),
@@ -208,7 +216,7 @@ function taskDetail(job) {
 }
 
 async function loadStack(fields) {
-  const stack = (page.stack = { task: fields.task, note: "Asking the node…" });
+  const stack = (page.stack = { ...fields, note: "Asking the node…" });
   store.onChange();
   try {
     stack.text = (await request("api/stack", fields)).stack;
@@ -228,7 +236,7 @@ function log(withNames) {
     withNames && h("a.source", { href: `#/jobs/${page.job}/task/${task}`, tabindex: -1, title: name }, name),
     h("span", { class: stream === 2 && "stderr" }, format.plain(text).replace(/\n$/, "")));
   return [
-    isCut && h("p.note", "This is the end of the output. ", h("a", { href: url("api/log", { job: page.job }), target: "_blank" }, "Open the whole log")),
+    isCut && h("p.note", "This is the end of the output. ", h("a", { href: url("api/log", { job: store.topic.task?.job ?? page.job }), target: "_blank" }, "Open the whole log")),
     terminal("Output", pieces.map(piece)),
   ];
 }

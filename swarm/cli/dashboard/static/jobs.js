@@ -12,13 +12,14 @@ export const jobLink = (job) => `#/jobs/${job.job}`;
 export const jobName = (job) => job.name || job.job.slice(0, 8);
 const estimate = (job) => job.left_s != null && `${job.is_lower_bound ? "at least" : "about"} ${format.duration(job.left_s)}`;
 export const timeLeft = (job) => estimate(job) && `${estimate(job)} left`;
+export const jobBar = (job, label = jobName(job)) => progress(job.tasks, label, ["failed", "cancelled"].includes(job.state) ? "unfinished" : "");
 const doneOf = ({ tasks }) => `${format.count(tasks.done)} / ${tasks.is_total_unknown ? "?" : format.count(tasks.total)}`;
 const failures = ({ tasks }) => tasks.failed > 0 && h("span.bad", ` · ${format.count(tasks.failed)} failed`);
 
 export function jobProgress(job) {
   return h("a.job-line", { key: job.job, href: jobLink(job) },
     h("span.name", jobName(job)),
-    progress(job.tasks, jobName(job)),
+    jobBar(job),
     h("span.number", doneOf(job), failures(job)),
     h("span.muted.line", { title: job.reason }, job.state === "running" ? job.reason || timeLeft(job) : job.state));
 }
@@ -33,7 +34,7 @@ const COLUMNS = [
     ],
   },
   { title: "State", cell: (job) => badge(job.state) },
-  { title: "Progress", class: "bar", cell: (job) => progress(job.tasks, jobName(job)) },
+  { title: "Progress", class: "bar", cell: (job) => jobBar(job) },
   { title: "Tasks done", class: "wide number", cell: (job) => [doneOf(job), failures(job)] },
   { title: "Submitted", class: "wide number", cell: (job) => format.date(job.submitted_at) },
   { title: "Ended", class: "wide number", cell: (job) => format.date(job.ended_at) },

@@ -107,6 +107,7 @@ function heading(node) {
     node.leader && isPresent(node) && badge("leader"),
     node.state !== "alive" && badge(node.state),
     isPaused(node) && badge("paused"),
+    node.transfers_mode === "never" && h("span.badge.is-paused", "transfers paused"),
     ...FAULTS.map(([field, label, title]) => node[field] > 0 && h("span.badge.fault.is-failed", { title }, label)),
   ];
 }
@@ -235,7 +236,8 @@ function detail(node) {
       !store.readOnly && isPresent(node) && [
         // Both stay in their places, so that a second click cannot undo the first.
         actionButton("Pause", "pause", { node: node.id }, { disabled: node.mode === "never" }),
-        actionButton("Resume", "resume", { node: node.id }, { disabled: node.takes_tasks }),
+        actionButton("Resume", "resume", { node: node.id }, { disabled: node.mode ? node.mode !== "never" : node.takes_tasks }), // it lifts no rule
+        node.transfers_mode === "never" && actionButton("Resume transfers", "resume", { node: node.id, network: true }),
         button("Run a command", () => prepareRun(node)),
       ]),
     isPresent(node) && !node.is_sampled && h("p.banner",

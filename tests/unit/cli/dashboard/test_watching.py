@@ -230,6 +230,26 @@ def test_a_node_that_was_unplugged_does_not_report_the_others_as_lost():
     assert story(laptop=laptop + apart)[1:] == ["a was lost", "b was lost"]
 
 
+@pytest.mark.parametrize("has_logs", [False, True])
+def test_nodes_that_died_together_are_lost_each(has_logs):
+    logs = {"laptop": [saw("05:00", "dead", "a"), saw("05:40", "dead", "b")]}
+    logs |= {"a": [], "b": [saw("05:01", "dead", "a") | {"accuser": "laptop"}]} if has_logs else {}
+    nodes = rows_of("laptop") + [{**row, "state": "dead"} for row in rows_of("a", "b")]
+    told = [f"{event['node']} {event['text']}" for event in merged(logs, nodes)]
+    assert told == ["a was lost", "b was lost"]
+
+
+def test_a_restart_shows_that_a_node_had_died_only_if_it_came_before_its_return():
+    def back_at(time):
+        laptop = [saw("05:00", "dead", "a"), saw("05:40", "dead", "b")]
+        laptop += [saw("09:01", "alive", name, "dead", 2) for name in "ab"]
+        return story(laptop=laptop, a=[at(time, "daemon_ready")], b=[at(time, "daemon_ready")])
+
+    assert back_at("09:00") == ["a was lost", "b was lost", "a started", "b started"]
+    assert back_at("30:00")[0] == "laptop lost contact with all other nodes: a, b"
+    assert back_at("04:50")[-1] == "laptop lost contact with all other nodes: a, b"
+
+
 def test_the_events_of_a_node_stay_while_it_is_absent(monkeypatch):
     monkeypatch.setattr(events, "NODES_PER_S", math.inf)
     history, asking = History(), SimpleNamespace(ask_node=lambda node, _: [at("00:00", "daemon_ready")])

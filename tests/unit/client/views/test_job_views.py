@@ -136,6 +136,17 @@ def test_each_task_and_run_is_sent_once_and_in_pages():
     assert [(group.total, group.done) for group in model.groups] == [(TASKS_PAGE + 1, 1)]
 
 
+def test_a_run_has_its_name_although_its_task_comes_on_a_later_page(monkeypatch):
+    monkeypatch.setattr("swarm.scheduler.jobs.history.NAMES_MAX", 0)
+    monkeypatch.setattr("swarm.scheduler.leader.answers.timeline.TASKS_PAGE", 1)
+    env = SchedulerEnv(nodes=2)
+    env.submit(bag(2, name="fit"))
+    for given in env.take_given(2):
+        end(env, given)
+    model = JobModel(JOB).refresh(caller(env))
+    assert [(group.name, group.runs) for group in model.all_groups] == [("fit", 2)]
+
+
 def test_a_lost_run_and_its_retry_are_drawn_and_an_archive_keeps_them():
     env, model = SchedulerEnv(nodes=2), JobModel(JOB)
     env.submit(bag(2, name=ODD))
