@@ -3,6 +3,7 @@
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import simple_cluster
 from swarm.wire.job_part import JobPart
+from tests.costs.nodes import Counting
 
 TASK_S = 0.09
 
@@ -65,3 +66,30 @@ def test_delayed_reports_reach_the_next_leader():
     client.wait_final(30.0)
     assert client.state == "done"
     assert sum([node.exec.statistics()["done"] for node in cluster.running()]) < 480
+
+
+def run_wavefront(side, task_s):
+    """Return the messages and seconds that a grid takes whose cells need their left and upper neighbours."""
+    cluster = simple_cluster(3, "wavefront", cores=1.0)
+    for index in range(3):
+        cluster.start(index)
+    cluster.run_until(5.0)
+    tasks = []
+    for index in range(side * side):
+        inputs = [index - 1, 0] * (index % side > 0) + [index - side, 0] * (index >= side)
+        tasks.append(simulated_task("cell", task_s, [20], inputs, is_kept=index == side * side - 1))
+    cluster.observers.append(counting := Counting())
+    client = SimulatedClient(cluster, "grid", JobPart(0, {"name": "grid"}, tasks), 0)
+    client.wait_final(60.0, 0.005)
+    assert client.state == "done"
+    return counting.counts["messages"], cluster.engine.now - 5.0
+
+
+def test_tiny_tasks_that_depend_on_each_other_share_pieces():
+    messages, _ = run_wavefront(40, 0.0003)
+    assert messages < 40 * 40 / 8
+
+
+def test_longer_tasks_that_depend_on_each_other_use_all_nodes():
+    _, took_s = run_wavefront(20, 0.01)
+    assert took_s < 20 * 20 * 0.01 / 2

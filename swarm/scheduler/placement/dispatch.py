@@ -46,6 +46,7 @@ from swarm.scheduler.placement.node_choice import (
     is_refused_by_all,
     lacking_data,
     make_assignment,
+    most_urgent_dependent,
     without_avoided,
     without_failed_builds,
 )
@@ -348,6 +349,8 @@ class Dispatcher:
         placed = 0
         confined = 0
         passed: list[tuple[Task, list[Worker]]] = []
+        last: Worker | None = None
+        neighbours = self.pieces.neighbour_count(job)
         while placed < most and len(passed) < PASSED_MAX and self._held_count < HELD_PER_PASS:
             task = job.ready.pop(job.tasks, klass)
             if task is None:
@@ -378,8 +381,9 @@ class Dispatcher:
             near = near or away_from_sender(job, task, able, now)
             if not near and len(job.payload_of(task)) >= REFERRED_BYTES_MIN:
                 near = self._with_payload(job, task, able, now)
-            worker = self.choose(job, task, near or able, now)
+            worker = self._choose_beside(job, task, near or able, last if placed % neighbours else None)
             if worker is not None:
+                last = worker
                 task.why = why_near if near else WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
                 self._start(job, task, worker, len(near) > 0)
                 placed += 1
@@ -394,6 +398,12 @@ class Dispatcher:
                 job.ready.push(task)
                 break
         return placed + self._place_passed(job, passed, most - placed, now)
+
+    def _choose_beside(self, job: Job, task: Task, able: list[Worker], last: Worker | None) -> Worker | None:
+        """Do what :meth:`choose` does, but let a tiny task go to the node of the one before it."""
+        is_drawn = last is not None and last in able and self.pieces.is_tiny(task)
+        worker = self.choose(job, task, [last], self.now) if last is not None and is_drawn else None
+        return worker or self.choose(job, task, able, self.now)
 
     def _holds_load(self, job: Job, task: Task, now: float) -> bool:
         """Keep a task out of its heap if it is an early load; return whether it is."""
@@ -680,22 +690,41 @@ class Dispatcher:
         if task.spec.kind == KIND_PROGRAM and task.spec.options.environment:
             return
         extra_s = self.pieces.extra_s(job, task)
-        while (
-            not worker.quarantine and task.lost is None and not job.counters.unsure and not job.meta.has_steps
-        ):
-            follower = choose_ahead(job, task, worker, self._config)
-            if follower is None or follower.spec.options.resources:
-                break  # units would be held for it before it can start
-            if not self.planner.lets_follow(job, task, follower, worker):
-                return
-            estimate_s = self.estimates.task_s(follower)
-            if not self.estimates.is_measured(follower) or not worker.has_room(
-                follower.spec.options, estimate_s, True, self._config, extra_s
-            ):
-                return
-            follower.why = WHY_FOLLOWS
-            self.give(job, follower, worker, True)
-            task = follower
+        if worker.quarantine or job.counters.unsure or job.meta.has_steps:
+            return
+        sources = [task]
+        tail = task  # of the chain of most urgent dependents, which may take any time
+        for source in sources:
+            if source.lost is not None:
+                continue
+            urgent = most_urgent_dependent(job, source) if source is tail else -1
+            if urgent >= 0 and (follower := self._follower(job, source, urgent, worker)) is not None:
+                if not self._give_follower(job, follower, worker, extra_s):
+                    return
+                sources.append(tail := follower)
+            for index in source.dependents if self.pieces.is_tiny(source) else []:
+                follower = self._follower(job, source, index, worker)
+                if follower is not None and self.pieces.is_tiny(follower):
+                    if not self._give_follower(job, follower, worker, extra_s):
+                        return
+                    sources.append(follower)
+
+    def _follower(self, job: Job, source: Task, index: int, worker: Worker) -> Task | None:
+        """Return a dependent of a task that was just given to a node, if it may follow there."""
+        follower = choose_ahead(job, index, worker, self._config)
+        if follower is None or follower.spec.options.resources:  # units would be held before it can start
+            return None
+        is_measured = self.estimates.is_measured(follower)
+        return follower if is_measured and self.planner.lets_follow(job, source, follower, worker) else None
+
+    def _give_follower(self, job: Job, follower: Task, worker: Worker, extra_s: float) -> bool:
+        """Give a task out ahead of its inputs; return False if the node has no room for it."""
+        estimate_s = self.estimates.task_s(follower)
+        if not worker.has_room(follower.spec.options, estimate_s, True, self._config, extra_s):
+            return False
+        follower.why = WHY_FOLLOWS
+        self.give(job, follower, worker, True)
+        return True
 
     def forget_job(self, job: Job) -> None:
         """Cancel what runs of a job that is gone, and forget what waits."""

@@ -292,20 +292,19 @@ def missing_bytes(job: Job, task: Task, node: NodeId) -> int:
     return total
 
 
-def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) -> Task | None:
-    """Return the dependent that can follow `task` on the same node before `task` has ended.
+def choose_ahead(job: Job, index: int, worker: Worker, config: SchedulerConfig) -> Task | None:
+    """Return the task of an index if it can be given to a node before its inputs are done.
 
-    It is the most urgent dependent, when all its unfinished inputs are being made on that node, and the
-    finished ones are there or soon copied: otherwise it had better go where they are.
+    All its unfinished inputs are being made on that node, and the finished ones are there or soon copied:
+    otherwise it had better go where they are.
     """
-    if job.has_layers:  # its inputs are known only when it is ready
+    if job.has_layers or not _may_follow(job, index):  # with layers, inputs are known only when it is ready
         return None
-    urgent = _most_urgent_dependent(job, task)
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
-    if urgent < 0 or job.tasks.waiting_count_of(urgent) > job.counters.running:
+    if job.tasks.waiting_count_of(index) > job.counters.running:
         return None
-    best = job.tasks[urgent]
+    best = job.tasks[index]
     if worker.why_unfit(best.spec.options):
         return None
     if len(best.spec.inputs) > job.slice_tasks or (
@@ -325,15 +324,21 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     return best
 
 
-def _most_urgent_dependent(job: Job, task: Task) -> int:
+def most_urgent_dependent(job: Job, task: Task) -> int:
     """Return the waiting dependent with the highest rank, -1 for none; nothing is unpacked."""
     urgent = -1
     for index in task.dependents:
-        if job.tasks.state_of(index) != WAITING or job.is_held_back(index) or index in job.groups.by_task:
+        if not _may_follow(job, index):
             continue
         if urgent < 0 or job.tasks.rank_of(index) > job.tasks.rank_of(urgent):
             urgent = index
     return urgent
+
+
+def _may_follow(job: Job, index: int) -> bool:
+    return job.tasks.state_of(index) == WAITING and not (
+        job.is_held_back(index) or index in job.groups.by_task
+    )
 
 
 def _are_coming(job: Job, sources: list[int], worker: Worker) -> bool:

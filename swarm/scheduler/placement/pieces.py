@@ -4,11 +4,15 @@ Each task is placed by itself, and keeps its attempt and its completion. After t
 are cut into pieces of about one window (`SchedulerConfig.window_s`):
 
 * A *follower* is given out before its inputs are done, right behind the task that makes the last of them, and
-  joins that task's piece. The executor passes the outputs on.
+  joins that task's piece. The executor passes the outputs on. A task's most urgent dependent follows it.
+* A *tiny* task takes less time than sending its result to another node, and has few dependents. All tiny ones
+  among these follow it, breadth first. Tiny tasks that are next to each other among the ready ones go to one
+  node, since they often have dependents in common. So a piece is a connected part of the graph.
 * Other tasks join a piece of their class while the node is left with two pieces for each slot. So pieces are
   small at the start and the end of a job.
 * A task that is long, or whose duration is unknown, is a piece of one.
-* A piece ends soon after a result that other tasks wait for, unless its job has ready tasks to spare.
+* A piece ends soon after a result that other tasks wait for, unless its task is tiny or its job has ready
+  tasks to spare.
 
 While a single job has such tasks, a node gets a further piece for each slot, which runs while the last one is
 reported. On a large mesh it gets several (`extra_window_s`), and may gather its reports for half of that
@@ -25,6 +29,7 @@ from swarm.core.ids import NodeId
 from swarm.core.rounding import to_ms
 from swarm.scheduler.jobs.estimates import SMALL_BYTES, Estimates
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.ranking import LINKS_MAX
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Given, Worker, extra_window_s
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON
@@ -38,6 +43,8 @@ DRAIN_S: Final = 1.0
 """Deep queues have drained after this time. None are made so soon after jobs have competed."""
 AWAITED_S: Final = 0.003
 """How long a piece may go on after a result that other tasks wait for."""
+TINY_S: Final = 0.001
+"""About what a report and the next order take on a quick link."""
 LAST_PIECE: Final = 1.5
 """The last piece of an order may be so many times as long as the others, to spare a small one."""
 _ALONE: Final = -1
@@ -51,7 +58,7 @@ class Member:
     Attributes:
         kind: equal for tasks that may share a piece; `_ALONE` for one that shares none.
         run_s: its expected time on its node.
-        is_follower: whether it reads an output of the order before it.
+        is_follower: whether it reads an output of an earlier order.
         waiting_count: the tasks that wait for it, 0 if their job has other work.
     """
 
@@ -124,13 +131,25 @@ class Pieces:
         """Return whether jobs compete while nodes may still have deep queues."""
         return now < self._queued_until and now < self._contended_until
 
+    # Connected tasks
+
+    def is_tiny(self, task: Task) -> bool:
+        """Return whether a task had better run beside its neighbours in the graph than on an idle node."""
+        if not 0 < len(task.dependents) <= LINKS_MAX or not self._estimates.is_measured(task):
+            return False
+        return self._estimates.task_s(task) <= TINY_S
+
+    def neighbour_count(self, job: Job) -> int:
+        """Return how many ready tasks in a row go to one node if they are tiny: a slot's share."""
+        return max(int(job.counters.ready / max(self._slots, 1.0)), 1)
+
     # Cutting
 
     def member(self, job: Job, task: Task, given: Given, is_follower: bool) -> Member:
         """Return what :meth:`cut` needs of an attempt that has just been given out."""
         if given.is_guessed or not _may_share(job, task):
             return Member()
-        waiting_count = 0 if job.counters.ready > self._slots else len(task.dependents)
+        waiting_count = 0 if job.counters.ready > self._slots or self.is_tiny(task) else len(task.dependents)
         return Member((job.order << _CLASS_BITS) + task.klass, given.run_s, is_follower, waiting_count)
 
     def cut(self, worker: Worker, members: list[Member]) -> list[int]:

@@ -13,6 +13,7 @@ from swarm.scheduler.placement.node_choice import (
     lacking_data,
     make_assignment,
     missing_bytes,
+    most_urgent_dependent,
 )
 from swarm.scheduler.workers import CUT_S, Worker
 from swarm.wire.job_part import TaskOptions
@@ -129,16 +130,16 @@ def test_of_many_inputs_none_is_looked_at_while_some_have_not_begun(monkeypatch:
     for index in range(8):
         build.finish(index)
     build.start(8)
-    assert choose_ahead(build.job, build.task(8), worker(ME), CONFIG) is None
+    assert ahead(build, 8, worker(ME)) == -1
     assert looked_at == []
 
 
 def test_nothing_follows_ahead_on_a_node_from_which_others_get_nothing() -> None:
     build = JobBuilder(chain(2))
     build.job.start(build.task(0), ME, False)
-    assert choose_ahead(build.job, build.task(0), worker(ME), CONFIG) is build.task(1)
+    assert ahead(build, 0, worker(ME)) == 1
     build.task(1).avoid(ME)
-    assert choose_ahead(build.job, build.task(0), worker(ME), CONFIG) is None
+    assert ahead(build, 0, worker(ME)) == -1
 
 
 def test_equals_go_to_the_first() -> None:
@@ -192,7 +193,8 @@ def test_nobody_has_room_or_fits() -> None:
 
 
 def ahead(build: JobBuilder, index: int, node: Worker) -> int:
-    found = choose_ahead(build.job, build.task(index), node, CONFIG)
+    urgent = most_urgent_dependent(build.job, build.task(index))
+    found = None if urgent < 0 else choose_ahead(build.job, urgent, node, CONFIG)
     return -1 if found is None else found.index
 
 
