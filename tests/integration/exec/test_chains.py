@@ -42,7 +42,7 @@ def chain(h: CoreOnPool, folder: Path, fates: dict[int, str]) -> list[Assignment
 def test_links_get_the_output_before_them_whether_small_or_large(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path)
-        h.assign(chain(h, tmp_path, {100: "waits", 110: "large"}))
+        h.assign_piece(chain(h, tmp_path, {100: "waits", 110: "large"}))
         await h.wait(lambda: h.core.statistics()["sent_now"] >= 16)
         (tmp_path / "go").touch()
         await h.wait_ended(LINKS.stop)
@@ -59,7 +59,7 @@ def test_links_get_the_output_before_them_whether_small_or_large(tmp_path: Path)
 def test_links_behind_one_that_fails_wait_for_its_next_attempt(tmp_path: Path, fate: str) -> None:
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path)
-        h.assign(chain(h, tmp_path, {105: fate}))
+        h.assign_piece(chain(h, tmp_path, {105: fate}))
         await h.wait(lambda: 105 in h.completions and h.core.statistics()["sent_now"] == 0)
         assert h.completions.pop(105).failure is not None
         assert h.core.inventory()[0] == [(JOB, task, 1) for task in range(106, 120)]
@@ -75,7 +75,7 @@ def test_links_behind_one_that_fails_wait_for_its_next_attempt(tmp_path: Path, f
 def test_links_behind_a_cancelled_one_do_not_run(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
         await warm_up(h, tmp_path)
-        h.assign(chain(h, tmp_path, {100: "waits"}))
+        h.assign_piece(chain(h, tmp_path, {100: "waits"}))
         await h.wait(lambda: h.core.statistics()["sent_now"] >= 16)
         h.core.cancel([(JOB, 103, 1)], time.monotonic())
         h.turn()
