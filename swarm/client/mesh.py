@@ -95,8 +95,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_making_files: Final = threading.Lock()
-_opening: Final = threading.Lock()
+_making_files = threading.Lock()
+_opening = threading.Lock()
 open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
 
@@ -1166,7 +1166,8 @@ def submit(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future
 
 def _close_copies() -> None:
     """Close the meshes in a forked child, which has none of the threads that serve them."""
-    futures._lock = threading.Lock()  # a thread of the parent may have held it
+    global _making_files, _opening  # a thread of the parent may have held any of these locks
+    futures._lock, _making_files, _opening = threading.Lock(), threading.Lock(), threading.Lock()
     error = ConnectionLost("this future belongs to the process that forked this one; take its result there")
     for mesh in open_meshes:
         mesh._jobs.leave_behind(error)

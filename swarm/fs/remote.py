@@ -41,6 +41,8 @@ _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it 
 DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
 
 _lock = threading.Lock()
+if hasattr(os, "register_at_fork"):  # another thread may hold it
+    os.register_at_fork(after_in_child=lambda: globals().update(_lock=threading.Lock()))
 _kept: Final[dict[tuple[str, str], Mesh]] = {}
 _failed: Final[dict[NodeId, float]] = {}
 

@@ -11,19 +11,22 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import os
 import sys
 import threading
 import types
 import typing
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from cloudpickle import cloudpickle as tracking
 
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import imported_class
 
-_making: Final = threading.RLock()
+_making = threading.RLock()
+if hasattr(os, "register_at_fork"):  # another thread may hold it
+    os.register_at_fork(after_in_child=lambda: globals().update(_making=threading.RLock()))
 
 
 class Outline(NamedTuple):

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import importlib
 import logging
+import os
+import pickle
 import sys
+import threading
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, final
 
@@ -57,19 +61,86 @@ def _state_of(handler: logging.Handler) -> HandlerState:
 
 
 @final
+class _Spool:
+    """A nameless file to which forked children append their records. Unlike a pipe, it makes none wait."""
+
+    def __init__(self) -> None:
+        import fcntl  # a Windows client has none
+        import tempfile
+
+        if hasattr(os, "memfd_create"):  # it has no path that would count among the task's files
+            self._file = os.fdopen(os.memfd_create("swarm-records"), "r+b", 0)
+        else:
+            self._file = tempfile.TemporaryFile("r+b", 0)  # noqa: SIM115 - it lasts
+        fcntl.fcntl(self._file, fcntl.F_SETFL, os.O_APPEND)
+        self._offset = self._file.write(b"\0")  # it is empty only when nobody reads it any more
+
+    def add(self, fields: dict[str, Any]) -> bool:
+        """In a child: return whether the parent will get a record."""
+        data = pickle.dumps(fields)
+        with contextlib.suppress(OSError):
+            if os.fstat(self._file.fileno()).st_size:
+                return self._file.write(len(data).to_bytes(4) + data) > len(data)
+        return False
+
+    def take(self) -> dict[str, Any] | None:
+        """Return the next record, if it is whole."""
+        head = os.pread(self._file.fileno(), 4, self._offset)
+        size = int.from_bytes(head)
+        if len(head) < 4 or len(data := os.pread(self._file.fileno(), size, self._offset + 4)) < size:
+            return None
+        self._offset += 4 + size
+        fields: dict[str, Any] = pickle.loads(data)
+        return fields
+
+    def close(self) -> None:
+        """Have the children that still run print their records."""
+        with self._file:
+            self._file.truncate(0)
+
+
+@final
 class Proxies:
     """The proxies of an executor.
 
     Args:
         forward: takes the fields of a record, for :func:`handle_record`.
+        on_fork: is given :meth:`relay` when a call forks.
         imports_program: whether the program's modules are imported here, and add their handlers again.
     """
 
-    def __init__(self, forward: Callable[[dict[str, Any]], None], imports_program: bool = False) -> None:
+    def __init__(
+        self,
+        forward: Callable[[dict[str, Any]], None],
+        on_fork: Callable[[Callable[[bool], None]], object] = id,
+        imports_program: bool = False,
+    ) -> None:
         self._forward = forward
         self._imports_program = imports_program
         self._states: dict[str, LoggerState] = {}
         self._proxies: dict[logging.Handler, tuple[logging.Logger, HandlerState, object]] = {}
+        self._on_fork = on_fork
+        self._pid = os.getpid()
+        self._spool: _Spool | None = None
+        self._relaying = threading.RLock()
+        os.register_at_fork(before=self._before_fork)
+
+    def _before_fork(self) -> None:
+        if self._proxies and os.getpid() == self._pid:
+            with self._relaying, contextlib.suppress(OSError):  # then the child prints its records
+                self._spool = self._spool or _Spool()
+            self._on_fork(self.relay)
+
+    def relay(self, is_last: bool = False) -> None:
+        """Forward the records of forked children. After the last time, which ends a call, they print them."""
+        if os.getpid() != self._pid:
+            return
+        with self._relaying, contextlib.suppress(OSError):  # a call may close any descriptor
+            while self._spool and (fields := self._spool.take()):
+                self._forward(fields)
+            if is_last and (spool := self._spool):
+                self._spool = None
+                spool.close()
 
     def enter(self, states: dict[str, LoggerState]) -> None:
         """Give the loggers some states, unless they were given those last."""
@@ -127,7 +198,12 @@ class Proxies:
             return
         fields = {**vars(record), "msg": record.message, "args": None, "exc_info": None}
         plain = {key: one if type(one) in _PLAIN else str(one) for key, one in fields.items()}
-        self._forward(plain | {HANDLER: place})
+        plain[HANDLER] = place
+        if os.getpid() == self._pid:
+            self.relay()
+            self._forward(plain)
+        elif not (self._spool and self._spool.add(plain)):
+            sys.stderr.write(f"{logging.BASIC_FORMAT % plain}\n")
 
 
 def handle_record(fields: dict[str, Any], handlers: Callable[[str], list[logging.Handler]]) -> None:

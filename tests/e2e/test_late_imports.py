@@ -129,6 +129,33 @@ def test_hidden_imports_in_tasks_children_and_actors(laptop):
     assert not [name for name in ("unused", "two", "warning") if name in errors]
 
 
+def test_a_child_that_is_forked_while_a_package_arrives_can_import(laptop):
+    install(laptop.site, "meanwhile")
+    output, _ = laptop.run("""
+        import os, signal, sys, threading, time
+        def parent(name="meanwhile"):
+            began = threading.Event()
+            first = [True]
+            def slow_import(event, args):  # the thread that brings packages imports modules of its own
+                if threading.current_thread().name == "swarm-imports" and first and first.pop():
+                    __import__("colorsys")
+                elif event == "exec" and args[0].co_filename.endswith("colorsys.py") and not began.is_set():
+                    began.set()
+                    time.sleep(1)
+            sys.modules.pop("colorsys", None)
+            sys.addaudithook(slow_import)
+            (importing := threading.Thread(target=__import__, args=[name])).start()
+            assert began.wait(60)
+            if not (pid := os.fork()):
+                signal.alarm(20)
+                os._exit(__import__("colorsys").rgb_to_hsv(7, 7, 7)[2])
+            importing.join()
+            return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        print(mesh.submit(parent).result())
+    """)
+    assert output == ["7"]
+
+
 def test_scripts_their_tasks_and_console_scripts(laptop):
     points = "[console_scripts]\nsay-it = tool:main"
     install(laptop.site, "tool", {"tool.py": "def main(): print('said')", "INFO/entry_points.txt": points})

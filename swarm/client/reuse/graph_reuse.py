@@ -12,9 +12,7 @@ import functools
 import gc
 import itertools
 import os
-import shutil
 import sys
-import tempfile
 import threading
 import time
 from collections import defaultdict
@@ -41,6 +39,7 @@ from swarm.client.reuse.planner import OTHER_KEY, Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.reuse.reports import print_plan, reuse_line
 from swarm.client.specs.environments import packed_environment
+from swarm.client.specs.local_inputs import folder_until_exit
 from swarm.client.specs.sendable import readable
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
@@ -71,7 +70,9 @@ FINISHING_S: Final = 10.0
 _SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
 _HAS_RESUMED: Final = os.path.lexists(os.environ.get(CHECKPOINT_VARIABLE, ""))
 """A script that resumes skips graphs, and must not get their results for later, equal ones."""
-_lock: Final = threading.Lock()
+_lock = threading.Lock()
+if hasattr(os, "register_at_fork"):  # another thread may hold it
+    os.register_at_fork(after_in_child=lambda: globals().update(_lock=threading.Lock()))
 
 
 @final
@@ -386,9 +387,7 @@ def _traced(job: ClientJob) -> bytes:
 
 @functools.cache
 def _empty_workspace() -> Workspace:
-    folder = tempfile.mkdtemp(prefix="swarm-")
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return Workspace(folder, detached=True, relocate=False)
+    return Workspace(folder_until_exit("swarm-"), detached=True, relocate=False)
 
 
 def _with_records(variable: str, environment: bytes) -> bytes:

@@ -6,6 +6,7 @@ import atexit
 import functools
 import itertools
 import operator
+import os
 import shutil
 import stat
 import tempfile
@@ -38,7 +39,8 @@ def read_input(path: Path, without: Container[str] = ()) -> Data:
     try:
         file, encoding = path, ENCODING_RAW
         if path.is_dir():
-            file, encoding = Path(_archive_folder().name, str(next(_archive_numbers))), ENCODING_DIRECTORY
+            file = Path(_archive_folder(os.getpid()), str(next(_archive_numbers)))
+            encoding = ENCODING_DIRECTORY
             pack_directory(path, file, without=without)
         status = file.stat()
         if status.st_size > INPUT_FILE_SIZE_MAX:
@@ -57,10 +59,20 @@ def read_input(path: Path, without: Container[str] = ()) -> Data:
 
 
 @functools.cache
-def _archive_folder() -> tempfile.TemporaryDirectory[str]:
-    """Return where packed directories wait until they are sent; it is removed when the program ends."""
-    folder = tempfile.TemporaryDirectory(prefix="swarm-inputs-")
-    atexit.register(folder.cleanup)
+def _archive_folder(_process: int) -> str:
+    """Return where packed directories wait until they are sent. A fork would repeat its parent's numbers."""
+    return folder_until_exit("swarm-inputs-")
+
+
+def folder_until_exit(prefix: str) -> str:
+    """Return a new temporary folder that is removed when this process ends, and not when a fork does."""
+    folder, pid = tempfile.mkdtemp(prefix=prefix), os.getpid()
+
+    @atexit.register
+    def remove() -> None:
+        if os.getpid() == pid:
+            shutil.rmtree(folder, ignore_errors=True)
+
     return folder
 
 

@@ -267,6 +267,8 @@ class Outbox:
 
     def put(self, frame: bytes) -> None:
         """Add a frame; it survives a crash from here on. Safe in any thread, signal handler or finalizer."""
+        if not self.is_owner:
+            return
         self._queue.append(frame)
         self._gather()
         if self._queue:
@@ -274,6 +276,8 @@ class Outbox:
 
     def flush(self) -> None:
         """Write everything."""
+        if not self.is_owner:
+            return
         with self._sending:
             if self._is_sending:  # a finalizer or signal handler inside the loop below, which goes on
                 return
@@ -286,7 +290,7 @@ class Outbox:
 
     def flush_streams(self) -> None:
         """Write everything, with what the streams hold back."""
-        for stream in self._streams:
+        for stream in self._streams if self.is_owner else ():
             stream.push()
         self.flush()
 
@@ -294,7 +298,7 @@ class Outbox:
         """Make sure that everything is written at latest after `delay_s` seconds, whatever the task does."""
         self.may_hold_back = True
         due = time.monotonic() + delay_s
-        if self.due <= due:
+        if self.due <= due or not self.is_owner:
             return
         with self._timer:
             self.due = due
@@ -316,7 +320,10 @@ class Outbox:
         self._streams.append(stream)
 
     def disown(self) -> None:
-        """Called in a process that a task forked: its output goes to the plain descriptors."""
+        """Called in a process that a task forked: its output goes to the plain descriptors.
+
+        The page is still its parent's, and threads that it lacks may hold the locks, so it uses none of them.
+        """
         self.is_owner = False
         self._channel.close()
 
@@ -411,9 +418,8 @@ class TaskStream(io.BufferedIOBase):
 
     def flush(self) -> None:
         """Send everything at once."""
-        if self._outbox.is_owner:
-            self.push()
-            self._outbox.flush()
+        self.push()
+        self._outbox.flush()
 
     def close(self) -> None:
         """Send everything and stay open: a task may close it or drop a wrapper of it, and others follow."""
@@ -421,13 +427,9 @@ class TaskStream(io.BufferedIOBase):
 
     def push(self) -> None:
         """Add an unfinished line to the outbox."""
-        if self._pending:
+        if self._pending and self._outbox.is_owner:
             with self._lock:
                 self._send(len(self._pending))
-
-    def renew_lock(self) -> None:
-        """Called in a forked process, where another thread may have held the lock."""
-        self._lock = threading.RLock()
 
     def _send(self, cut: int) -> None:
         ready, self._pending = self._pending[:cut], self._pending[cut:]

@@ -287,6 +287,8 @@ class Runner:
 
     def _ask(self, kind: int, *fields: object) -> list[Any]:
         """Send a frame, and return the fields of the answer, which has the same kind; [] at the end."""
+        if not self._outbox.is_owner:  # the node hears no fork
+            return []
         with self._reading:
             self._outbox.put(pack_executor_frame([kind, *fields]))
             self._outbox.flush()
@@ -327,9 +329,9 @@ class Runner:
         sys.stdout, sys.stderr = self._texts
 
     def _on_forked(self) -> None:
-        for stream in self._streams:
-            stream.renew_lock()
         self._outbox.disown()
+        for text in self._texts:  # else the lines of several children would mix in the pipe
+            text.reconfigure(line_buffering=True, write_through=False)
 
     def _run(self, attempt: Attempt) -> tuple[float, bool]:
         """Run a task, and put its result into the outbox; return when it ended, and whether that may wait.

@@ -6,6 +6,7 @@ import math
 import os
 import threading
 import time
+from collections.abc import Callable
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
@@ -64,15 +65,24 @@ class Teller:
         self._items_bytes = 0
         self._items_at = 0.0
         self._gathering = threading.RLock()
+        self._relay: Callable[[bool], None] | None = None
         outbox.add_stream(self)
 
     def finish(self) -> None:
         """Tell what waits, because the task has ended."""
+        if relay := self._relay:
+            self._relay = None
+            relay(True)
         if self._waiting or self._items:
             self._told_at = 0.0
             self.push()
         self.notes.clear()
         self._noted_bytes = 0
+
+    def keep_relaying(self, relay: Callable[[bool], None]) -> None:
+        """Call a function a few times a second while the task runs, and with True when it has ended."""
+        self._relay = relay
+        self._outbox.flush_within(PROGRESS_INTERVAL_S)
 
     def tell_note(self, text: str) -> None:
         """Tell a line that the task notes, while there is room for more."""
@@ -153,7 +163,7 @@ class Teller:
 
     def tell_item(self, number: int, encoding: int, data: bytes) -> None:
         """Tell an item of the task's generator: at once, or with those that follow at the same moment."""
-        for piece in pack_item(number, encoding, data):
+        for piece in pack_item(number, encoding, data) if self._outbox.is_owner else ():
             with self._gathering:
                 if self._items_bytes + len(piece) > ITEMS_ROW_MAX:
                     self._push_items()
@@ -167,6 +177,9 @@ class Teller:
 
     def push(self) -> None:
         """Send what waits, if it may leave already; the outbox calls this whenever it is emptied."""
+        if relay := self._relay:
+            relay(False)
+            self._outbox.flush_within(PROGRESS_INTERVAL_S)
         self._push_items()
         if not self._waiting:
             return

@@ -55,6 +55,7 @@ class Capture:
                 with contextlib.suppress(Exception):
                     stream.flush()  # type: ignore[union-attr]
             self._flush_c_streams(None)
+            self.proxies.relay(is_last=True)
             sys.stdout, sys.stderr = streams
             for number, copy in saved.items():
                 os.dup2(copy, number)
@@ -64,6 +65,7 @@ class Capture:
 
     def position(self) -> int:
         """Return how many entries the block's output has so far."""
+        self.proxies.relay()
         with self._collecting:
             self._collect()
             return len(self._output)

@@ -82,6 +82,23 @@ class Rig:
         return errors
 
 
+def test_the_records_of_a_calls_child_reach_the_handlers(rig):
+    source = """
+        import logging
+        logging.basicConfig(stream=sys.stdout, format="%(levelname)s, %(message)s")
+        def call(n):
+            if not (pid := os.fork()):
+                logging.error("child %d", n)
+                os._exit(0)
+            return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        with fork.Pool() as pool:
+            print([pool.apply(call, [n]) for n in (1, 2)])
+    """
+    errors = rig.compare(source)
+    assert RAN in errors, errors
+    assert STAYS not in errors, errors
+
+
 @pytest.mark.parametrize("name", SPREAD)
 def test_a_program_gives_the_local_answer_from_the_nodes(rig, name):
     one_worker = ["--workers=1"] * (name == "globals")  # else a lone worker with state stays here

@@ -68,7 +68,7 @@ class TaskState:
         self._functions = functions
         self.data = b""
         self._state = _NO_STATE
-        self._proxies = Proxies(self._forward, imports_program=True)
+        self._proxies = Proxies(self._forward, teller.keep_relaying, imports_program=True)
         self._pending: set[str] = set()  # the modules that lack their settings
         self._written: dict[str, list[str]] = {}  # the names of settings, by module
         self._own_filters: set[Any] = set()

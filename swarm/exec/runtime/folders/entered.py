@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -15,3 +16,5 @@ class Entered:
 
 
 entered: Final = Entered()
+if hasattr(os, "register_at_fork"):  # a fork would take the watcher's answers to its parent
+    os.register_at_fork(after_in_child=lambda: setattr(entered, "tree", None))

@@ -6,6 +6,7 @@ which has a third one start the command and use the paths that the task names.
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -29,6 +30,11 @@ class TracingThreads:
         self._unfiltered = ThreadPoolExecutor(1)
         self._unfiltered_id = self._unfiltered.submit(threading.get_ident).result()
         self._filtered: ThreadPoolExecutor | None = None
+        self._is_forked = False
+        os.register_at_fork(after_in_child=self._on_forked)
+
+    def _on_forked(self) -> None:
+        self._is_forked = True
 
     def run(self, work: Callable[[], T], is_command: bool) -> T:
         """In the main thread: run a task that is no plain call."""
@@ -49,7 +55,7 @@ class TracingThreads:
         return self._filtered.submit(work, *arguments).result()
 
     def untraced(self, work: Callable[..., T], *arguments: object) -> T:
-        """Call a function in the thread that has none, while it `is_tracing`."""
-        if threading.get_ident() == self._unfiltered_id:
+        """Call a function in the thread that has none, while it `is_tracing`; a fork has no such thread."""
+        if self._is_forked or threading.get_ident() == self._unfiltered_id:
             return work(*arguments)
         return self._unfiltered.submit(work, *arguments).result()

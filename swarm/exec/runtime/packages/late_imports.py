@@ -101,6 +101,13 @@ class LateImports:
         if differing := self._settings["differing"]:
             versions = ", ".join([f"{name} {version}" for name, version in sorted(differing.items())])
             self._lasting.append(f"{self._node} keeps its own {versions}, for the packages installed on it")
+        self._answering = threading.RLock()
+        # The thread imports modules, and a child that was forked meanwhile would wait for their locks.
+        os.register_at_fork(
+            before=lambda: self._answering.acquire(),  # noqa: PLW0108 - a child has another lock
+            after_in_parent=lambda: self._answering.release(),  # noqa: PLW0108
+            after_in_child=lambda: setattr(self, "_answering", threading.RLock()),
+        )
         self._thread.start()
 
     def _open(self) -> int:
@@ -148,7 +155,8 @@ class LateImports:
                 pipe, verb, name, text, *_ = [*line[:-1].decode(errors="ignore").split(" ", 3), "", "", ""]
                 self._is_own_request = pipe.startswith(f"{os.getpid()}.")
                 try:
-                    answer = self._answer(verb, name, text)
+                    with self._answering:
+                        answer = self._answer(verb, name, text)
                 except Exception as error:  # else the import would wait for ever
                     answer = self._refused(name, error)
                 with contextlib.suppress(OSError):  # the process has ended

@@ -17,6 +17,7 @@ from types import FrameType, ModuleType
 from typing import Any, Final, final
 
 from swarm.exec.runtime.folders.task_tree import TaskTree
+from swarm.exec.runtime.progress_reporting import is_executor
 from swarm.serialization.late_modules import IMPORTED_EVENT
 from swarm.serialization.sent_modules import imported, with_variables
 from swarm.serialization.serialize import dump_pieces
@@ -100,7 +101,7 @@ class PythonUses:
         elif event in (_LOOKUP, "exec"):
             if file := self.name_in_project(str(getattr(args[0], "co_filename", args[0]))):
                 self._note_module(file)
-        elif event == IMPORTED_EVENT:
+        elif event == IMPORTED_EVENT and is_executor():  # what a fork looked at would count as the task's
             self._after_import()
         elif event == "os.fork":  # what the child imports is not heard here
             self.indirect.add(MODULES)

@@ -201,3 +201,18 @@ def test_recent_functions_forget_the_oldest() -> None:
     assert recent.get(b"a") == 1
     recent.put(b"c", 3)
     assert (recent.get(b"a"), recent.get(b"b"), recent.get(b"c")) == (1, None, 3)
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_fork_leaves_the_page_and_the_channel_to_its_parent(ends: Ends) -> None:
+    ends.outbox.put(b"parent")
+    if not (pid := os.fork()):
+        try:
+            ends.outbox.disown()
+            ends.outbox.put(b"child")
+            ends.outbox.flush_streams()
+        finally:
+            os._exit(ends.breaks)
+    assert os.waitpid(pid, 0)[1] == 0
+    assert ends.everything() == b"parent"
+    ends.close()
