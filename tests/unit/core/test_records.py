@@ -62,7 +62,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.InputValue, (NAME, b"d", 0, None)),
     (
         effects.ExecutorTask,
-        (7, b"j", 1, 2, 3, "t", None, b"p", [VALUE], 1, 0, 0.5, 9, b"e", (("gpu", (0,)),), b"r", b"s", b"k"),
+        (*TASK.fields()[:-4], b"r", b"s", b"k", True),
     ),
     (effects.SpawnExecutor, (1, True)),
     (effects.RunTasks, (1, [TASK])),
