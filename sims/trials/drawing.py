@@ -35,6 +35,7 @@ def draw(seed: int, profile: str) -> Case:
         "scripts",
         "reuse",
         "fan-outs",
+        "pieces",
     ):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
@@ -368,6 +369,24 @@ def _fan_outs(seed: int, rng: Rng) -> Case:
         replace(plan, shape="fan-out", parts=1 + rng.below(3), is_speculative=False) for plan in case.jobs
     ]
     return replace(case, profile="fan-outs", jobs=tuple(plans))
+
+
+def _pieces(seed: int, rng: Rng) -> Case:
+    """Jobs of tiny tasks. They are short, so each begins just before a fault."""
+    case = _mixed(seed, "pieces", rng, 1 + rng.below(4), 30.0)
+    moments_s = [event.at_s for event in case.events if event.at_s < case.faults_s] or [BEGIN_S]
+    plans = [
+        replace(
+            plan,
+            at_s=round(rng.choose(moments_s) - rng.uniform(0.02, 0.2), 3),
+            shape=rng.choose(["bag", "chain", "fork-join", "tree", "stencil", "stencil"]),
+            width=8 + rng.below(16),
+            task_s=rng.choose([0.0003, 0.001, 0.004]),
+            cancel_s=plan.cancel_s / 50,
+        )
+        for plan in case.jobs
+    ]
+    return replace(case, jobs=tuple(plans))
 
 
 def _relays(seed: int, rng: Rng) -> Case:
@@ -738,6 +757,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "scripts": _scripts,
     "reuse": _reuse,
     "fan-outs": _fan_outs,
+    "pieces": _pieces,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -750,7 +770,7 @@ cards: the same on slow, full and damaged disks, with cold starts and long absen
 that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls; relays:
 a relay loses its link to the target; keepers: copies of ended jobs move there and back; scripts: submitted
 scripts that restart, and run on both sides of long cuts; reuse: jobs that are offered the results of
-edited ones; fan-outs: jobs that grow."""
+edited ones; fan-outs: jobs that grow; pieces: jobs of tiny tasks that are under way when a fault comes."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

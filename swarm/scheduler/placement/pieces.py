@@ -43,7 +43,7 @@ DRAIN_S: Final = 1.0
 """Deep queues have drained after this time. None are made so soon after jobs have competed."""
 AWAITED_S: Final = 0.003
 """How long a piece may go on after a result that other tasks wait for."""
-TINY_S: Final = 0.001
+TINY_S: Final = 0.002
 """About what a report and the next order take on a quick link."""
 LAST_PIECE: Final = 1.5
 """The last piece of an order may be so many times as long as the others, to spare a small one."""
