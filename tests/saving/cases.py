@@ -65,6 +65,9 @@ def check_edits(kind, seed):
 
 def _check_renames(start, saved, inodes):
     before, after = Counter(texts(start)), Counter(texts(saved))
+    for name in start.keys() & saved.keys():  # a file that has only grown may have been copied before
+        if start[name] in inodes and texts({name: saved[name]}) and saved[name][0].startswith(start[name][0]):
+            del before[start[name][0]]
     for name, value in saved.items():
         if value in inodes and value[0] and before[value[0]] == after[value[0]] == 1 and name not in start:
             assert value[0].startswith("append") or os.lstat(name).st_ino == inodes[value], (
