@@ -116,8 +116,9 @@ def test_python_is_told_why_and_gets_the_result_of_the_copy(nodes: list[Node]) -
         return swarm.this_task().node
 
     with swarm.connect(home=nodes[0].home.root) as mesh:
-        pinned = mesh.options(tags=["node=two"]).submit(stall_once, False)
-        assert pinned.result(30) == "two"
+        for name in ("one", "three", "two"):  # a cold node may be made to give the first attempt back
+            pinned = mesh.options(tags=[f"node={name}"]).submit(stall_once, False)
+            assert pinned.result(30) == name
         assert mesh.info(pinned)["why"] == "the only node that could run it"
         slow = mesh.options(speculative=True).submit(stall_once, True)
         winner = slow.result(30)
