@@ -162,8 +162,9 @@ class Writes:
         if original and not missing and status.st_size >= size:
             is_kept = original.begins(path)
         if original and is_kept and (status.st_size, status.st_mtime_ns) == (size, original.mtime_ns):
-            if entry is None or mode == entry.mode & 0o777:  # it was only linked, or renamed and back
-                return None
+            is_new_link = status.st_nlink > 1 and not tree.has_inode(name, status)  # to an equal file
+            if not is_new_link and (entry is None or mode == entry.mode & 0o777):
+                return None  # it was only linked, or renamed and back
         is_append = is_kept and status.st_size >= size and (original is None or tree.has_inode(name, status))
         is_unobserved = is_append and status.st_size > size and self._is_unobserved(name)
         if self._appends is None or missing:
