@@ -33,7 +33,8 @@ from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, folder_name_untrusted, manifest_untrusted
 from swarm.workspace.steps.dependencies import Dependencies
 from swarm.workspace.steps.layers import layer_untrusted
-from swarm.workspace.steps.records import StepRecord, record_untrusted, step_records_untrusted
+from swarm.workspace.steps.old_records import graph_record_untrusted
+from swarm.workspace.steps.records import StepRecord, step_records_untrusted
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import empty_folder, reader, saved
 
@@ -137,7 +138,7 @@ def _layout(data):
 
 
 def _task_record(data):
-    if (record := record_untrusted(zlib.compress(data))) is None:
+    if (record := graph_record_untrusted(zlib.compress(data))) is None:
         raise DecodeError("it is no record")
     assert all(isinstance(name, str) for name in (*record.dependencies.files, *record.dependencies.asked))
     assert all(one.change() for one in sorted({*record.dependencies.node_files}))

@@ -18,6 +18,7 @@ from swarm.wire.step_outputs import has_step_outputs
 from swarm.workspace.steps.dependencies import UNKNOWN, Dependencies
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import Change
+from swarm.workspace.steps.old_records import graph_record_untrusted
 from swarm.workspace.steps.records import StepRecord, record_untrusted, step_records_untrusted
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ def finished_tasks(opened: Session, job: bytes, of_graph: bool = False) -> Itera
     """Yield those of one job with their indexes; with `of_graph`, also those whose results were not kept."""
     page: dict[str, Any] = {"next": 0}
     # The calls of one executor often have the same.
-    record_in = functools.cache(record_untrusted) if of_graph else record_untrusted
+    record_in = functools.cache(graph_record_untrusted) if of_graph else record_untrusted
     environment = b""
     while "next" in page:
         question = {"job": job, "first": page["next"], "records": True, "graph": of_graph, "brief": True}

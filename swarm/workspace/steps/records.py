@@ -145,7 +145,7 @@ def record_untrusted(data: bytes, rows: bytes = b"") -> StepRecord | None:
 def step_records_untrusted(data: bytes) -> list[StepRecord]:
     """Return the records in some rows, without their dependencies; raises DecodeError."""
     try:
-        records = [StepRecord(*row[: len(_ROW_TYPES)]) for row in (_unpacked(data) if data else ())]
+        records = [StepRecord(*row[: len(_ROW_TYPES)]) for row in (unpacked(data) if data else ())]
         for record in records:
             if list(map(type, record[:-1])) != _ROW_TYPES or list(map(type, record.order)) != [int, int]:
                 raise TypeError("a field has the wrong type")
@@ -157,7 +157,7 @@ def step_records_untrusted(data: bytes) -> list[StepRecord]:
 
 def _dependencies_untrusted(data: bytes, row: StepRecord | None) -> Dependencies:
     try:
-        fields, needs_row, only_in_row, *_ = _unpacked(data)
+        fields, needs_row, only_in_row, *_ = unpacked(data)
         if type(fields) is not tuple:
             raise TypeError("an earlier release has written it")
         found = Dependencies._make(fields[: len(_DEPENDENCY_TYPES)])
@@ -189,6 +189,7 @@ def _packed(value: object) -> bytes:
     return zlib.compress(msgpack.packb(value, unicode_errors="surrogatepass"))
 
 
-def _unpacked(data: bytes) -> Any:
+def unpacked(data: bytes) -> Any:
+    """Return the first part of some bytes, unchecked; raises zlib.error or ValueError."""
     plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
     return msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass")

@@ -10,6 +10,7 @@ from swarm.workspace.steps.dependencies import UNKNOWN, Dependencies
 from swarm.workspace.steps.edges import missing_edges
 from swarm.workspace.steps.ended_tasks import as_items
 from swarm.workspace.steps.layers import FILE, REMOVED
+from swarm.workspace.steps.old_records import graph_record_untrusted
 from swarm.workspace.steps.records import (
     BLANK,
     packed_dependencies,
@@ -53,6 +54,32 @@ def test_a_record_of_release_0_10_shows_edges_and_allows_no_reuse():
     assert step_records_untrusted(rows_behind(of_task + row)) == [ROW]
     assert record_untrusted(of_task + row).dependencies is UNKNOWN
     assert record_untrusted(of_task) is None
+
+
+def of_release_0_10(written):
+    first = [
+        "pi",
+        "",
+        ["a"],
+        written,
+        [],
+        [],
+        {"a": [1, 2], "b": []},
+        {"a": b"digest"},
+        {},
+        [],
+        [],
+        False,
+        {},
+    ]
+    return zlib.compress(msgpack.packb([*first, {}, {}, {}, False, [], [], [], {}, b"", [], False, ["b"]]))
+
+
+def test_a_graph_s_task_of_release_0_10_keeps_its_dependencies_unless_it_has_written_files():
+    files = {"a": Seen((1, 2), b"digest", is_read=True), "b": Seen((), b"")}
+    expected = Dependencies("pi", files=files, packages={}, of_worker=("b",))
+    assert graph_record_untrusted(of_release_0_10([])).dependencies == expected
+    assert graph_record_untrusted(of_release_0_10(["out"])) is None
 
 
 NEW = BLANK._replace(made=("d/a",), changes={"d/a": (FILE, b"1", True)})
