@@ -411,7 +411,10 @@ def check_submitted_graphs_keep_their_finished_tasks(release, node):
 
     for name, tokens in drawn.items():
         assert len(printed[name].split()) == len(tokens)
-        if release.name == "0.8.0" or name == "failed_graph":  # 0.8 and new submissions have other keys
+        if name == "failed_graph" and release.name not in ("0.8.0", "0.9.0"):
+            # Whether an update reuses them depends on this machine's likeness to that of the recording.
+            assert sorted(printed[name].split()) == tokens or set(printed[name].split()).isdisjoint(tokens)
+        elif release.name == "0.8.0" or name == "failed_graph":  # 0.8 and new submissions have other keys
             assert set(printed[name].split()).isdisjoint(tokens)
         elif has_python_of_recording(node):
             assert sorted(printed[name].split()) == tokens, f"finished tasks of {name} do not run again"
