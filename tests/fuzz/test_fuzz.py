@@ -242,6 +242,7 @@ def test_every_function_for_untrusted_bytes_is_in_the_table() -> None:
     inner = {"decode_untrusted", "running_untrusted", "copies_untrusted", "copy_untrusted"}
     inner |= {"completions_untrusted", "holding_untrusted", "add_untrusted", "task_intents_untrusted"}
     inner |= {"output_untrusted", "uid_of_untrusted", "object_untrusted", "task_checkpoint_untrusted"}
+    inner |= {"record_untrusted"}  # through graph_record_untrusted
     for path in (ROOT / "swarm").rglob("*.py"):
         for name in re.findall(r"def (\w+_untrusted)\(", path.read_text(encoding="utf-8")):
             is_fuzzed = (path.name, name) in PRIVATE if name.startswith("_") else name in known | inner
