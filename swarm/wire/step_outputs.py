@@ -27,6 +27,11 @@ def has_step_outputs(outputs: list[Output]) -> bool:
     return len(outputs) > 2 and outputs[-1].encoding == ENCODING_STEP
 
 
+def are_values_only(outputs: list[Output], output_count: int) -> bool:
+    """Return whether a task's outputs are all that its dependents need of it: it has no layer."""
+    return len(outputs) == output_count and not has_step_outputs(outputs)
+
+
 def is_complete(outputs: list[Output], output_count: int) -> bool:
     """Return whether some outputs are those of a task with a given `output_count`."""
     if len(outputs) > output_count > 1 and outputs[1].encoding == ENCODING_ITEMS:  # a split with large items

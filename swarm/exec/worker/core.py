@@ -83,7 +83,7 @@ from swarm.wire.messages import (
 from swarm.wire.orders import Assignment, InputRef, WarmExecutors
 from swarm.wire.ranges import MARK
 from swarm.wire.snapshots import segment_name
-from swarm.wire.step_outputs import is_complete
+from swarm.wire.step_outputs import are_values_only, is_complete
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
 
 REPORT_PAUSE_S: Final = 0.003
@@ -314,7 +314,7 @@ class ExecCore:
             self._dispatcher.restart(run, "its input was cancelled")
             return
         assignment = run.assignment
-        if run.readers and len(outputs) == assignment.output_count and not run.evidence:
+        if run.readers and are_values_only(outputs, assignment.output_count) and not run.evidence:
             pass_on(run, outputs, self._dispatcher.sent)
         # The executor goes on first: the new outputs may kill it, because what is next in it uses old ones.
         self._dispatcher.advance(self._dispatcher.detach(run), now)

@@ -30,6 +30,7 @@ from swarm.exec.worker.states import Piece, Run, RunState
 from swarm.wire.facts import Completion, Failure, Output, node_lost
 from swarm.wire.messages import ENCODING_STACK, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment
+from swarm.wire.step_outputs import are_values_only
 
 
 @final
@@ -204,11 +205,12 @@ class Lifecycle:
         if assignment.kind == KIND_COMPARISON:
             return  # its output would take the place of the task's own
         is_cached = is_worth_caching(outputs, duration_s)
+        may_be_followed = are_values_only(outputs, assignment.output_count) and not run.evidence
         for index in range(len(outputs)):
             self._table.store((assignment.job, assignment.task, index), outputs[index], is_cached)
             if self._table.settled or self._table.displaced:
                 self._inputs.update_runs()
-            if len(outputs) > assignment.output_count or run.evidence:
+            if not may_be_followed:
                 self._return_followers((assignment.job, assignment.task, index))
 
     def fail_interrupted(self, now: float) -> None:

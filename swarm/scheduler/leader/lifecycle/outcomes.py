@@ -21,6 +21,7 @@ from swarm.wire.messages import (
     ERROR_EXECUTOR_DIED,
     ERROR_FUNCTION,
     ERROR_NODE,
+    ERROR_TASK,
 )
 
 BACKOFF_MAX_S: Final = 10.0
@@ -99,6 +100,11 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
+    if _had_other_inputs(job, task, completion, failure):
+        dispatcher.recall_ahead(job, task)
+        if was_running:
+            job.give_back(task, completion.attempt)
+        return
     note_trouble(job, task, completion.node, failure, dispatcher, now)
     is_unloadable = failure.kind == ERROR_FUNCTION and task.spec.options.is_process
     if failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY) or is_unloadable or task.spec.options.pin:
@@ -136,6 +142,13 @@ def take_failure(
         job.fail(task, job.details.fitted(failure))
     elif was_running:
         job.give_back(task, completion.attempt)
+
+
+def _had_other_inputs(job: Job, task: Task, completion: Completion, failure: Failure) -> bool:
+    """Return whether a task's own error came from inputs or files that are not the winners' (P3)."""
+    if failure.kind != ERROR_TASK or not completion.inputs_digest or task.spec.options.pin:
+        return False
+    return job.expected_digest(task, completion.inputs_digest) not in (None, completion.inputs_digest)
 
 
 def note_trouble(

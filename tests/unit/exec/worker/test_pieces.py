@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.core.effects import DropObject, KillExecutor, RecallTasks, RunTasks
 from swarm.exec.worker.config import ExecConfig
-from swarm.wire.facts import digest_of_inputs
-from swarm.wire.messages import ERROR_EXECUTOR_DIED, ERROR_TIMEOUT
+from swarm.wire.facts import Output, digest_of, digest_of_inputs
+from swarm.wire.messages import ENCODING_STEP, ERROR_EXECUTOR_DIED, ERROR_TIMEOUT
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment, brought, held, output_of, piece, promised
 
 
@@ -343,3 +345,12 @@ def test_an_executor_serves_one_environment_and_idle_ones_make_room() -> None:
     assert len(node.completions) == 5
     node.assign(assignment(6, environment=b"other"))
     assert node.running() == {1: [6]}, "one that has served it is taken"
+
+
+@pytest.mark.parametrize("output_count", [1, 3], ids=["a function", "a step of a workflow"])
+def test_a_follower_of_a_task_with_a_layer_is_given_back(output_count) -> None:
+    node = warm()
+    node.assign(assignment(1, output_count=output_count), assignment(2, [promised(1)]))
+    node.finish(0, output_of("value"), output_of("layer"), Output(digest_of(b"r"), 1, ENCODING_STEP, b"r"))
+    assert node.running() == {}
+    assert node.reports[-1].returned == [(JOB, 2, 1)]

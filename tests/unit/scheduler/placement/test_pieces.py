@@ -3,9 +3,10 @@
 import pytest
 
 from swarm.scheduler.config import SchedulerConfig
+from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import ASSIGN
-from tests.unit.scheduler.scheduler_builder import OTHER_JOB, bag, chain, part, task
+from swarm.wire.messages import ASSIGN, COMPLETIONS, ERROR_TASK
+from tests.unit.scheduler.scheduler_builder import JOB, OTHER_JOB, bag, chain, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 CONFIG = SchedulerConfig(replicas=1, window_s=0.101, overhead_s=1e-9)
@@ -79,3 +80,15 @@ def test_idle_slots_are_not_left_for_a_piece_beside_a_long_task():
     env.take_given(1)
     env.submit(bag(3))
     assert pieces(env) == [[0], [1], [2]]
+
+
+@pytest.mark.parametrize(("is_same", "state"), [(True, "failed"), (False, "running")])
+def test_an_error_counts_only_on_the_inputs_of_the_winners(is_same, state):
+    env = node(t=0.01)
+    env.submit(chain(2))
+    first, second = env.take_given(2)
+    env.done(first)
+    digest = digest_of_inputs([env.made[JOB, 0, 0] if is_same else bytes(16)])
+    failed = Completion(1, 1, second.node, digest, 0.01, None, Failure(ERROR_TASK, "OSError", "no file"))
+    env.receive(second.node, COMPLETIONS, [[[JOB, failed.to_wire()]]])
+    assert env.states() == ["done", state]
