@@ -22,7 +22,7 @@ from sims.cluster import Cluster, simple_cluster
 from sims.keys.mesh import Host, KeyringMesh
 from sims.mesh import host as simulated
 from sims.mesh.observer import Observer
-from swarm.core.effects import Effect, PushObject, SendMessage
+from swarm.core.effects import Effect, ForwardObject, PushObject, SendMessage
 from swarm.core.ids import Address, JobId, NodeId, ObjectName
 from swarm.core.rng import Rng
 from swarm.wire.codec import unpack_frame_untrusted
@@ -150,7 +150,9 @@ class _Checker(Observer):
             return
         removed = self._mesh.hosts[host.index].ring.devices.removed()
         for effect in effects if removed else []:
-            receivers: list[object] = [effect.target] if isinstance(effect, PushObject) else []
+            receivers: list[object] = (
+                [effect.target] if isinstance(effect, (PushObject, ForwardObject)) else []
+            )
             if isinstance(effect, SendMessage):
                 frame = unpack_frame_untrusted(effect.payload)
                 receivers = [effect.peer, frame.body[0]] if frame.kind == RELAY else [effect.peer]

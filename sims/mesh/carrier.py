@@ -22,7 +22,7 @@ from sims.mesh.stream import NEVER, Arrival, Dial, Stuck
 from sims.mesh.streams import Streams
 from sims.mesh.trace import Trace
 from sims.network import LOST, Network
-from swarm.core.effects import FetchObject, GatherSlices, PushObject
+from swarm.core.effects import FetchObject, ForwardObject, GatherSlices, PushObject
 from swarm.core.ids import NodeId, ObjectName, original_name
 from swarm.gossip.table.limits import TokenBucket
 
@@ -61,6 +61,7 @@ class Fetch:
         silent_s: since when its node waits for bytes that do not come, infinity while they do.
         gathering, lacking: of slices, what was asked for, and the members of which none has come yet.
         pusher_epoch: of the holder that has opened the connection, -1 if the node fetches.
+        forwarded: what that holder was to do, if it forwards a value.
     """
 
     def __init__(self, host: int, epoch: int, effect: FetchObject | GatherSlices) -> None:
@@ -82,6 +83,7 @@ class Fetch:
         self.is_here = False
         self.transfer = 0
         self.pusher_epoch = -1
+        self.forwarded: ForwardObject | None = None
         self.silent_s = NEVER
 
 
@@ -213,7 +215,7 @@ class Carrier(Streams):
         else:
             self._go_on_fetching(now, fetch)
 
-    def _begin_push(self, now: float, host: Host, effect: PushObject) -> None:
+    def _begin_push(self, now: float, host: Host, effect: PushObject | ForwardObject) -> None:
         """Begin a copy from one holder, which opens the connection and is told how it ended."""
         index, held = self._by_id.get(effect.target, -1), host.store.get(effect.name)
         if index < 0 or held is None:
@@ -223,9 +225,15 @@ class Carrier(Streams):
             index, target.epoch, FetchObject(effect.name, effect.digest, held[1], [(host.node_id, [])])
         )
         fetch.pusher_epoch, fetch.source = host.epoch, host.index
+        fetch.forwarded = effect if isinstance(effect, ForwardObject) else None
         is_open = target.node is not None and not target.is_full and self.network.opens(host.index, index)
         if is_open and self._is_carried(host, target):
             fetch.step, wait_s = _ANSWERED, self._round_trip_s(host, target) + self._opening_s(host, target)
+            if (
+                fetch.forwarded is not None
+                and now - target.givers.get(host.index, -NEVER) < KEPT_CONNECTION_S
+            ):
+                wait_s = self._round_trip_s(host, target) / 2
             self.engine.schedule(now + wait_s, kinds.FETCH, index, fetch, None)
         else:
             self._end_fetch(now + self.network.config.connect_timeout_s, fetch)
@@ -294,9 +302,12 @@ class Carrier(Streams):
     def _end_fetch(self, now: float, fetch: Fetch) -> None:
         if fetch.pusher_epoch >= 0:
             if fetch.is_here:
-                self.hosts[fetch.host].place_copy(fetch.effect)
+                if fetch.forwarded is None:
+                    self.hosts[fetch.host].place_copy(fetch.effect)
                 arrival = Arrival(fetch.epoch, fetch.source, PUSHED_NOTE)
                 self.engine.schedule(now, kinds.FETCHED, fetch.host, arrival, fetch)
+                if fetch.forwarded is not None:
+                    return
             self.engine.schedule(
                 now, kinds.FETCHED, fetch.source, Arrival(fetch.pusher_epoch, fetch.host, b""), fetch
             )

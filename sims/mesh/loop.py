@@ -35,6 +35,7 @@ from swarm.core.effects import (
     Erase,
     ExecutorTask,
     FetchObject,
+    ForwardObject,
     FreezeExecutors,
     GatherSlices,
     KeepObject,
@@ -247,7 +248,13 @@ class Loop(Workplace, ABC):
     ) -> None:
         """Tell a node how a fetch or a push has ended."""
         name = fetch.effect.name
-        if arrival.payload == PUSHED_NOTE:
+        if arrival.payload == PUSHED_NOTE and (value := fetch.forwarded) is not None:
+            if host.store.get(name, (value.digest, 0))[0] == value.digest:  # it replaces no other bytes
+                for observer in self.observers:
+                    observer.on_copied(host, name, fetch.failed, True, now)
+                host.place_copy(fetch.effect)
+                node.on_object_forwarded(name, value.digest, value.size, value.encoding, local)
+        elif arrival.payload == PUSHED_NOTE:
             node.on_replica_put(name, local)
         elif fetch.pusher_epoch >= 0:
             node.on_object_pushed(name, self.hosts[fetch.host].node_id, fetch.is_here, local)
@@ -485,7 +492,7 @@ class Loop(Workplace, ABC):
             self._perform_rare(host, effect, now)
 
     def _perform_rare(self, host: Host, effect: Effect, now: float) -> None:
-        if isinstance(effect, PushObject):
+        if isinstance(effect, (PushObject, ForwardObject)):
             self._begin_push(now, host, effect)
         elif isinstance(effect, LeaveFinished):
             self._end_node(host, "left", KEEP, self._rng)

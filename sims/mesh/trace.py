@@ -104,6 +104,8 @@ _FRAMES: Final = [
     (messages.OBJECT_GIVE, "object_give"),
     (messages.OBJECT_KEEP, "object_keep"),
     (messages.OBJECT_PUSH, "object_push"),
+    (messages.OBJECT_FORWARD, "object_forward"),
+    (messages.OBJECT_FORWARDED, "object_forwarded"),
     (messages.BLOCK_REPAIR, "block_repair"),
     (messages.OBJECT_PUSHED, "object_pushed"),
     (messages.OBJECT_KEPT, "object_kept"),

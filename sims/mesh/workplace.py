@@ -146,7 +146,7 @@ class Workplace(Carrier):
         self._see_task(host, task, executor.begun_s, now, "done" if frame[0] == DONE else "failed")
         if executor.queue and frame[0] == DONE:
             _pass_on(task, outputs_untrusted(Body([frame[2]]).take_list()), executor.queue)
-        if executor.queue and frame[0] == DONE and not task.is_timed:
+        if executor.queue and frame[0] == DONE and not task.is_awaited:
             executor.held.append(frame)
         else:
             node.receive_executor_frames(number, executor.behind_held([frame]), local)

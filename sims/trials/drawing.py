@@ -36,6 +36,7 @@ def draw(seed: int, profile: str) -> Case:
         "reuse",
         "fan-outs",
         "pieces",
+        "queues",
     ):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
@@ -383,6 +384,25 @@ def _pieces(seed: int, rng: Rng) -> Case:
             width=8 + rng.below(16),
             task_s=rng.choose([0.0003, 0.001, 0.004]),
             cancel_s=plan.cancel_s / 50,
+        )
+        for plan in case.jobs
+    ]
+    return replace(case, jobs=tuple(plans))
+
+
+def _queues(seed: int, rng: Rng) -> Case:
+    """Planned jobs, whose queues are deep when a fault comes."""
+    case = _mixed(seed, "queues", rng, 2 + rng.below(3), 30.0)
+    moments_s = [event.at_s for event in case.events if event.at_s < case.faults_s] or [BEGIN_S]
+    plans = [
+        replace(
+            plan,
+            at_s=round(max(rng.choose(moments_s) - rng.uniform(0.3, 1.2), 0.0), 3),
+            shape=rng.choose(["tree", "long-stencil", "long-stencil", "long-stencil"]),
+            width=6 + rng.below(8),
+            task_s=rng.choose([0.01, 0.03, 0.06]),
+            size_bytes=rng.choose([70_000, 100_000, 200_000]),
+            cancel_s=plan.cancel_s / 10,
         )
         for plan in case.jobs
     ]
@@ -758,6 +778,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "reuse": _reuse,
     "fan-outs": _fan_outs,
     "pieces": _pieces,
+    "queues": _queues,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -770,7 +791,8 @@ cards: the same on slow, full and damaged disks, with cold starts and long absen
 that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls; relays:
 a relay loses its link to the target; keepers: copies of ended jobs move there and back; scripts: submitted
 scripts that restart, and run on both sides of long cuts; reuse: jobs that are offered the results of
-edited ones; fan-outs: jobs that grow; pieces: jobs of tiny tasks that are under way when a fault comes."""
+edited ones; fan-outs: jobs that grow; pieces: jobs of tiny tasks that are under way when a fault comes;
+queues: the same with short tasks whose values are forwarded."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -267,13 +267,13 @@ def _tree(width: int) -> list[list[int]]:
     return needs
 
 
-def _stencil(width: int) -> list[list[int]]:
+def _stencil(width: int, rows: int = 4) -> list[list[int]]:
     needs: list[list[int]] = [[] for _ in range(width + 1)]
-    for row in range(1, 4):
+    for row in range(1, rows):
         for place in range(width + 1):
             above = (row - 1) * (width + 1)
             needs.append([above + other for other in (place - 1, place, place + 1) if 0 <= other <= width])
-    needs.append(list(range(3 * (width + 1), 4 * (width + 1))))
+    needs.append(list(range((rows - 1) * (width + 1), rows * (width + 1))))
     return needs
 
 
@@ -294,6 +294,7 @@ SHAPES: Final[dict[str, Callable[[int], list[list[int]]]]] = {
     "fork-join": _fork_join,
     "tree": _tree,
     "stencil": _stencil,
+    "long-stencil": lambda width: _stencil(width, 16),
     "layers": _all_to_all,
     "shuffle": _all_to_all,
 }

@@ -43,6 +43,7 @@ from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.building.expressions import graph_of_calls, roots_of
 from swarm.client.jobs.building.nested_tasks import asks_for_reuse
+from swarm.client.jobs.collector import without_collector
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graph_plans import GraphPlan, aliases_of, nodes_named, read_graph
@@ -411,7 +412,7 @@ class Mesh:
             defaults["reuse"] = reuse
         reusing = self._begin_graph(job, bool(reuse), nodes_named(rerun, graph), dry_run)
         try:
-            with reusing.pickling if reusing else _pickling_of(job):
+            with without_collector(), reusing.pickling if reusing else _pickling_of(job):
                 kept = self._add_graph(
                     job, read_graph(graph, chosen), keep, {**self.task_defaults, **defaults}
                 )

@@ -311,6 +311,35 @@ class PushObject(Effect):
 
 
 @final
+class ForwardObject(Effect):
+    """Send a value of the own store to another node, whose `on_object_forwarded` follows.
+
+    Only a failure to reach that node is answered, by `on_object_pushed`.
+    """
+
+    __slots__ = ("addresses", "digest", "encoding", "name", "size", "target")
+
+    def __init__(
+        self,
+        name: ObjectName,
+        digest: bytes,
+        size: int,
+        encoding: int,
+        target: NodeId,
+        addresses: list[Address],
+    ) -> None:
+        self.name: Final = name
+        self.digest: Final = digest
+        self.size: Final = size
+        self.encoding: Final = encoding
+        self.target: Final = target
+        self.addresses: Final = addresses
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name, self.digest, self.size, self.encoding, self.target, self.addresses)
+
+
+@final
 class KeepObject(Effect):
     """Bring an object of the own store onto the disk, so that it is found again after a loss of power.
 
@@ -442,7 +471,7 @@ class ExecutorTask(Record):
         restored: data of the checkpoint that it resumes from, b"" for none.
         signature: of its submitter, b"" for none.
         digest_key: as in its `Assignment`.
-        is_timed: whether it has a time limit, so that the node has to hear at once when it begins and ends.
+        is_awaited: whether the node has to hear of its end at once: for a time limit, or to forward outputs.
     """
 
     __slots__ = (
@@ -454,7 +483,7 @@ class ExecutorTask(Record):
         "function",
         "handle",
         "inputs",
-        "is_timed",
+        "is_awaited",
         "job",
         "kind",
         "memory_bytes",
@@ -487,7 +516,7 @@ class ExecutorTask(Record):
         restored: bytes = b"",
         signature: bytes = b"",
         digest_key: bytes = b"",
-        is_timed: bool = False,
+        is_awaited: bool = False,
     ) -> None:
         self.handle: Final = handle
         self.job: Final = job
@@ -507,7 +536,7 @@ class ExecutorTask(Record):
         self.restored: Final = restored
         self.signature: Final = signature
         self.digest_key: Final = digest_key
-        self.is_timed: Final = is_timed
+        self.is_awaited: Final = is_awaited
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -529,7 +558,7 @@ class ExecutorTask(Record):
             self.restored,
             self.signature,
             self.digest_key,
-            self.is_timed,
+            self.is_awaited,
         )
 
 
@@ -554,7 +583,7 @@ class SpawnExecutor(Effect):
 class RunTasks(Effect):
     """Give tasks to an executor, which runs them one after the other, and reports them together.
 
-    It reports at once when one fails, and after each if one `is_timed`.
+    It reports at once when one fails, and after each that `is_awaited`.
     """
 
     __slots__ = ("executor", "tasks")

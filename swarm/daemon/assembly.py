@@ -85,7 +85,7 @@ from swarm.node.members import PRESENT
 from swarm.node.restore import stored_row
 from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
-from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.config import for_machine
 from swarm.scheduler.leader.files.absences import amnesia_row
 from swarm.scheduler.records.budget import limit_of
 from swarm.wire.codec import pack, unpack_untrusted
@@ -226,7 +226,7 @@ class Assembly:
             quorum=self.mesh.invitation.quorum,
             gossip=gossip,
             election=self._election_config(),
-            scheduler=SchedulerConfig(keep_s=self.settings.keep_s, memory_bytes=host.memory_bytes()),
+            scheduler=for_machine(host.memory_bytes(), self.settings.keep_s),
             wall_offset_s=time.time() - SystemClock().now(),
             exec=_exec_config(self.settings.memory_bytes),
         )

@@ -17,6 +17,7 @@ from swarm.core.effects import (
     NOT_KEPT,
     AnswerClaim,
     FetchObject,
+    ForwardObject,
     GatherSlices,
     KeepObject,
     PushObject,
@@ -24,7 +25,7 @@ from swarm.core.effects import (
     RepairBlock,
     RunTasks,
 )
-from swarm.core.errors import RemoteProtocolError, StorageError, TransportError
+from swarm.core.errors import ConnectionLost, RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.daemon.api.server import LocalApi
 from swarm.daemon.driver import Driver
@@ -39,6 +40,7 @@ from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.peers import PeerLinks
 from swarm.net.security.seal import Sealer
 from swarm.net.session import Sessions
+from swarm.net.transfer.forwarding import Outgoing
 from swarm.net.transfer.object_client import FetchFailed, ObjectClient
 from swarm.net.transfer.partial_downloads import delete_draft, has_place
 from swarm.net.transfer.slices import gather_slices
@@ -127,6 +129,7 @@ class MeshWorld:
         self._under_way: dict[ObjectName, trio.Event] = {}
         self._optional: dict[ObjectName, trio.CancelScope] = {}
         self._has_optional = trio.Event()
+        self._outgoing: dict[NodeId, Outgoing] = {}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Give a home to the copying of objects, until cancelled."""
@@ -199,6 +202,29 @@ class MeshWorld:
         except (TransportError, RemoteProtocolError, StorageError, OSError) as error:
             self._log.event("object_not_pushed", {"object": object_path(effect.name), "error": str(error)})
         self._driver.on_object_pushed(effect.name, effect.target, is_done)
+
+    def forward_object(self, effect: ForwardObject) -> None:
+        """Queue a value for the stream to another node."""
+        assert self._fetches is not None, "values are forwarded while the world runs"
+        if effect.target in self._outgoing:
+            self._outgoing[effect.target].put(effect)
+        else:
+            self._outgoing[effect.target] = Outgoing(self._store, effect)
+            self._fetches.start_soon(self._forward, effect.target)
+
+    async def _forward(self, target: NodeId) -> None:
+        outgoing = self._outgoing[target]
+        try:
+            while not outgoing.is_empty():
+                if refusal := await self._owner.wait_for_transfers():
+                    raise ConnectionLost(f"its owner lets this node copy nothing now: {refusal}")
+                await self._objects.forward(outgoing)
+        except (TransportError, RemoteProtocolError, OSError) as error:
+            name = outgoing.last.name
+            self._log.event("object_not_pushed", {"object": object_path(name), "error": str(error)})
+            self._driver.on_object_pushed(name, target, False)
+        finally:
+            del self._outgoing[target]
 
     def keep_object(self, effect: KeepObject) -> None:
         """Begin to bring an object of the store onto the disk."""

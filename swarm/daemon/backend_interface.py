@@ -11,6 +11,7 @@ from typing import Protocol
 from swarm.core.effects import (
     AnswerClaim,
     FetchObject,
+    ForwardObject,
     GatherSlices,
     KeepObject,
     PushObject,
@@ -42,6 +43,10 @@ class World(Protocol):
 
     def fetch_object(self, effect: FetchObject | GatherSlices | RepairBlock) -> None:
         """Begin to copy an object; each effect says how it is answered."""
+        ...
+
+    def forward_object(self, effect: ForwardObject) -> None:
+        """Begin to send a value to another node; a failure is told by `on_object_pushed`."""
         ...
 
     def push_object(self, effect: PushObject) -> None:

@@ -203,6 +203,7 @@ class Daemon:
             lambda word: self._control.pause_or_resume(word),  # noqa: PLW0108 - made below
             parts.inputs.on_draft_put,
             parts.inputs.on_replica_put,
+            parts.inputs.on_object_forwarded,
         )
         cores = core_count()
         self.object_server.compression.is_cpu_taken = lambda: self.pool.own_count() >= cores

@@ -29,6 +29,7 @@ from swarm.core.effects import (
     Effect,
     Erase,
     FetchObject,
+    ForwardObject,
     FreezeExecutors,
     GatherSlices,
     KeepObject,
@@ -273,6 +274,10 @@ class Driver:
         """See `Node.on_object_adopted`."""
         self._feed(self._node.on_object_adopted, name, digest, size, encoding)
 
+    def on_object_forwarded(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
+        """See `Node.on_object_forwarded`."""
+        self._feed(self._node.on_object_forwarded, name, digest, size, encoding)
+
     def on_replica_put(self, name: ObjectName) -> None:
         """See `Node.on_replica_put`."""
         self._feed(self._node.on_replica_put, name)
@@ -420,6 +425,8 @@ class Driver:
                 world.send_message(effect.peer, effect.addresses, effect.payload)
             case RunTasks():
                 world.run_tasks(effect)
+            case ForwardObject():
+                world.forward_object(effect)
             case SendPacket():
                 world.send_packet(effect.destination, effect.payload)
             case SendToClient() if effect.session == CONTROL_SESSION:

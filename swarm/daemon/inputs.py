@@ -107,6 +107,11 @@ class Inputs:
             self._kept.drafts.add(object_path(name))
             self._driver.on_object_put(name, digest, size, encoding)
 
+    def on_object_forwarded(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
+        """Pass on that another node has forwarded a value into the store."""
+        if self._driver is not None:
+            self._driver.on_object_forwarded(name, digest, size, encoding)
+
     def on_replica_put(self, name: ObjectName) -> None:
         """Pass on that another node has pushed an object into the store."""
         if self._driver is not None:

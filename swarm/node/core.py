@@ -27,6 +27,7 @@ from swarm.core.effects import (
     DropObject,
     Effect,
     FetchObject,
+    ForwardObject,
     KillExecutor,
     LeaderChanged,
     MemberChanged,
@@ -112,6 +113,7 @@ from swarm.wire.messages import (
     MORE_FACTS,
     NEWS_FROM_LEADER,
     OBJECT_COPIED,
+    OBJECT_FORWARDED,
     OBJECT_KEPT,
     OBJECT_LOST,
     OBJECT_PUSHED,
@@ -131,6 +133,7 @@ from swarm.wire.messages import (
     TASK_OUTPUT,
     VOTE_REQUEST,
 )
+from swarm.wire.orders import given_objects_untrusted
 
 COUNTS: Final = (
     "malformed",
@@ -513,6 +516,16 @@ class Node:
         self._advance(now)
         self._timers.set(TIMER_PUSHED, object_path(name).encode(), now + PUSHED_WAIT_S)
 
+    def on_object_forwarded(
+        self, name: ObjectName, digest: bytes, size: int, encoding: int, now: float
+    ) -> None:
+        """Another node has forwarded a value into the own store."""
+        self._advance(now)
+        if self.records.verdict(name[0]):
+            self._drop_unless_held(name)
+        else:
+            self.exec.take_forwarded(name, Output(digest, size, encoding, None), now)
+
     def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
         """A `KeepObject` ended well; a leader that is not the one who asked will ask for itself."""
         self._advance(now)
@@ -520,7 +533,7 @@ class Node:
         self._answer_order(OBJECT_KEPT, [[[*name, digest]]])
 
     def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool, now: float) -> None:
-        """A `PushObject` ended, well or not."""
+        """A `PushObject` ended, well or not; or a `ForwardObject` has failed."""
         self._advance(now)
         self._answer_order(OBJECT_PUSHED, [*name, target, is_done])
 
@@ -717,8 +730,11 @@ class Node:
             sources = [(node, self.gossip.addresses_of(node)) for node, _ in effect.sources]
             self._out.extend(self._brought.claims.add(effect.name))
             self._out.append(RepairBlock(effect.name, effect.size, effect.starts, sources))
-        elif isinstance(effect, PushObject) and self.gossip.is_removed(effect.target):
+        elif isinstance(effect, (PushObject, ForwardObject)) and self.gossip.is_removed(effect.target):
             self._answer_order(OBJECT_PUSHED, [*effect.name, effect.target, False])
+        elif isinstance(effect, ForwardObject):
+            effect.addresses.extend(self.gossip.addresses_of(effect.target))
+            self._out.append(effect)
         elif isinstance(effect, PushObject):
             places = self.gossip.addresses_of(effect.target)
             self._out.append(PushObject(effect.name, effect.digest, effect.target, places))
@@ -756,7 +772,7 @@ class Node:
             self._out.append(SendToClient(SWITCH_SESSION, body[0]))
         elif kind == CONTROL and all([isinstance(field, (bytes, str)) for field in body]):
             self._out.append(SendToClient(CONTROL_SESSION, pack([sender, *body])))
-        elif kind in ORDERS or kind == REFUSED:
+        elif kind in ORDERS or kind in (REFUSED, OBJECT_FORWARDED):
             try:
                 self._obey(sender, kind, Body(body))
             except DecodeError:
@@ -770,6 +786,10 @@ class Node:
             self.election.observe_ballot(body.take_ballot(), now)
         elif kind == REPORT_WANTED:
             self._report(sender, body.take_int())
+        elif kind == OBJECT_FORWARDED:
+            for name, output in given_objects_untrusted(body.take_list()):
+                if not self.records.verdict(name[0]):
+                    self.exec.take_forwarded(name, output, now)
         else:
             self._own.extend(obey(self.exec, self.records, self._brought, sender, ballot, kind, body, now))
 

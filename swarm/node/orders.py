@@ -20,6 +20,7 @@ from swarm.wire.messages import (
     ENCODING_GROUP,
     JOB_FORGET,
     OBJECT_COPIED,
+    OBJECT_FORWARD,
     OBJECT_GIVE,
     OBJECT_KEEP,
     OBJECT_LOST,
@@ -37,6 +38,7 @@ from swarm.wire.orders import (
     InputRef,
     assignment_untrusted,
     attempts_untrusted,
+    forwards_untrusted,
     given_objects_untrusted,
     restore_environments,
     wanted_objects_untrusted,
@@ -76,6 +78,9 @@ def obey(
         return _assign(core, records, leader, assignments, cuts, now)
     if kind == OBJECT_GIVE:
         _take_given(core, body.take_list(), now)
+        return []
+    if kind == OBJECT_FORWARD:
+        core.forward(forwards_untrusted(body.take_list()), now)
         return []
     if kind == QUARANTINED:
         core.quarantine = (ballot, body.take_text())

@@ -3,6 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
+
+_BYTES_PER_UNPACKED: Final = 400_000
+"""Of the machine's memory, so that the unpacked tasks of a job take a hundredth of it."""
+_UNPACKED_MAX: Final = 30_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,3 +123,11 @@ class SchedulerConfig:
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
+
+
+def for_machine(memory_bytes: int, keep_s: float) -> SchedulerConfig:
+    """Return the settings of a node. With much memory it packs fewer tasks, which saves time."""
+    unpacked = min(
+        max(memory_bytes // _BYTES_PER_UNPACKED, SchedulerConfig.unpacked_tasks_max), _UNPACKED_MAX
+    )
+    return SchedulerConfig(keep_s=keep_s, memory_bytes=memory_bytes, unpacked_tasks_max=unpacked)

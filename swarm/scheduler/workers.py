@@ -69,6 +69,7 @@ class Given:
         since: when it began, as far as is known.
         is_loose: whether it may be taken back for balance.
         is_guessed: whether nothing was known of its duration.
+        is_queued: whether it is part of a deep queue.
         is_parked: whether it has left its cores to other jobs, because its client was away.
         began_at: when it got its cores, or its program started; -1 while that was not seen.
         is_computing: whether its node has told that the processor is what limits it.
@@ -77,10 +78,10 @@ class Given:
 
     def __init__(self, options: TaskOptions, run_s: float, since: float, is_loose: bool) -> None:
         self.options: Final = options
-        self.run_s: Final = run_s
+        self.run_s = run_s
         self.since: Final = since
         self.is_loose = is_loose
-        self.is_guessed = self.is_parked = self.is_computing = False
+        self.is_guessed = self.is_queued = self.is_parked = self.is_computing = False
         self.began_at, self.ask_at = since, 0.0
 
 
@@ -551,6 +552,11 @@ class Worker:
             self.set_beside(attempt)
             self._count_processes(1, options.cpus)
         return given
+
+    def prolong(self, given: Given, seconds: float) -> None:
+        """Count the time that the inputs of an attempt take to come, as far as it is longer than the run."""
+        self.backlog_s += max(seconds - given.run_s, 0.0)
+        given.run_s = max(seconds, given.run_s)
 
     def take_back(self, attempt: AttemptKey) -> None:
         """Count an attempt as over; unknown ones are ignored."""

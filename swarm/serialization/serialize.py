@@ -45,6 +45,7 @@ from swarm.wire.slices import slices_untrusted
 
 if TYPE_CHECKING:
     from swarm.serialization.caching.repeated_values import RepeatedValues
+    from swarm.serialization.caching.stable_digests import Fingerprints
     from swarm.serialization.caching.witness import Witness
 
 PROTOCOL: Final = 5
@@ -275,6 +276,19 @@ def stable_digest(
     It covers what would travel with the value. A reference counts by what `input_of` returns for it. For
     the other arguments, see `Fingerprints`.
     """
+    try:
+        return stable_fingerprints(input_of, by_use, named, repeated).of(value)
+    except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
+        return b""
+
+
+def stable_fingerprints(
+    input_of: InputOf,
+    by_use: bool = False,
+    named: dict[str, object] | None = None,
+    repeated: RepeatedValues | None = None,
+) -> Fingerprints:
+    """Return what makes the digests of :func:`stable_digest`."""
     from swarm.serialization.caching.stable_digests import WITH_MODULES, Fingerprints  # slow
 
     id_of, reducer = _persistent_ids(input_of, None), _reducer.get()
@@ -285,13 +299,9 @@ def stable_digest(
         return NotImplemented if reducer is None else reducer(item)
 
     root = "".join(_own_folder).rstrip("/")
-    try:
-        fingerprints = Fingerprints(
-            root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named, repeated=repeated
-        )
-        return fingerprints.of(value)
-    except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
-        return b""
+    return Fingerprints(
+        root, WITH_MODULES, reduce, across_edits=True, by_use=by_use, named=named, repeated=repeated
+    )
 
 
 def digest_by_name(value: object) -> bytes:

@@ -47,7 +47,7 @@ command (`swarm.wire.snapshots`). ``[SEEK, handle, offset]`` says where its next
 
 ``[EVIDENCE, handle, data]`` comes before the end of a traced command of a map (`swarm.wire.evidence`).
 
-``[PIECE, last handle, is_timed]`` comes before tasks that were given together. Unless they are timed, their
+``[PIECE, last handle, awaited handles]`` comes before tasks that were given together. The others'
 successes wait in the shared page until the last one has ended. An input of theirs may be a bare file name: an
 output of an earlier one. If that one failed or was recalled, the executor answers ``[DECLINED, handle]`` and
 does not run the task.

@@ -171,7 +171,7 @@ OBJECT_KEPT: Final = 107
 """[list of [job, task, output, digest]]: these are on my disk, as OBJECT_KEEP asked"""
 
 OBJECT_PUSHED: Final = 113
-"""[job, task, output, target: NodeId, is_done: bool]: how an OBJECT_PUSH has ended"""
+"""[job, task, output, target: NodeId, is_done: bool]: how an OBJECT_PUSH or an OBJECT_FORWARD has ended"""
 
 ESTIMATES: Final = 115
 """[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s], sharing?,
@@ -276,6 +276,11 @@ OBJECT_KEEP: Final = 106
 OBJECT_PUSH: Final = 112
 """[list of [job, task, output, digest, target: NodeId]] an order of level 3: put these into the store of a
 node that cannot fetch them from you, and say how that went (OBJECT_PUSHED)"""
+OBJECT_FORWARD: Final = 132
+"""[list of [job, task, output, target: NodeId]] an order of level 11: send these to the nodes that will read
+them, as soon as you have them; say only if that fails (OBJECT_PUSHED)"""
+OBJECT_FORWARDED: Final = 133
+"""[rows as in OBJECT_GIVE] from one node to another: the small ones of those"""
 BLOCK_REPAIR: Final = 114
 """[block, starts: list of int, holders: list of NodeId] an order of level 4: all copies of this block of a
 file are damaged, so gather their intact chunks, and report the digest of the outcome (OBJECT_COPIED)"""
@@ -293,6 +298,7 @@ ORDERS: Final = (
     OBJECT_WANTED,
     OBJECT_KEEP,
     OBJECT_PUSH,
+    OBJECT_FORWARD,
     BLOCK_REPAIR,
     QUARANTINED,
 )

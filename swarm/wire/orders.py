@@ -82,7 +82,7 @@ class InputRef(Record):
     Attributes:
         task, output: which object of the job.
         digest: the winner's digest; None when an earlier assignment to the same node makes the object
-            (the node waits for its own result).
+            (the node waits for its own result), or its holder forwards it.
         size: bytes, 0 while unknown.
         encoding: an ENCODING_ of `swarm.wire.messages`.
         data: the bytes when they ride along; None when the node has them or must fetch them.
@@ -113,6 +113,10 @@ class InputRef(Record):
 
     def fields(self) -> tuple[object, ...]:
         return (self.task, self.output, self.digest, self.size, self.encoding, self.data, self.holders)
+
+    def is_forwarded(self) -> bool:
+        """Return whether another node is to send it unasked; from level 11 on."""
+        return self.digest is None and len(self.holders) > 0
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
@@ -412,6 +416,11 @@ def wanted_objects_untrusted(rows: list[object]) -> list[tuple[ObjectName, Input
             raise DecodeError("a wanted object has a digest and no data")
         wanted.append(((job, ref.task, ref.output), ref))
     return wanted
+
+
+def forwards_untrusted(rows: list[object]) -> list[tuple[ObjectName, NodeId]]:
+    """Return the objects that an OBJECT_FORWARD names, each with its target; raises DecodeError."""
+    return [(body.take_key(), body.take_id(NODE_ID_SIZE)) for body in map(body_of, rows)]
 
 
 def attempts_untrusted(rows: list[object]) -> list[AttemptKey]:

@@ -114,8 +114,10 @@ class Machine:
         interfaces = Path(f"/proc/{node.pid}/net/dev").read_text()
         for name, interface in [("link", "eth0:"), ("loopback", "lo:")]:
             found[name] = int(interfaces.split(interface)[1].split()[8]) / 1e6
-        counts = node.ask("statistics")["node"]["exec"]
-        found.update(tasks=counts["done"], executors=counts["spawns"])
+        told = node.ask("statistics")
+        counts = told["node"]["exec"]
+        found.update(tasks=counts["done"], executors=counts["spawns"], turns=told["driver"]["turns"])
+        found.update(fetches=counts["fetches"], returned=counts["returned"])
         return found
 
 
@@ -253,7 +255,7 @@ client.run(exec, "import pandas")""",
             "link_mb": round(total["loopback" if system == "ray" else "link"], 1),
             "cards_mb": round(total["card"] - changes[0]["card"], 1),
             "tasks": [change["tasks"] for change in changes],
-            "executors": total["executors"],
+            **{name: total[name] for name in ("executors", "turns", "fetches", "returned")},
         }
 
     @contextlib.contextmanager

@@ -65,6 +65,7 @@ from swarm.wire.orders import (
     InputRef,
     assignment_untrusted,
     attempts_untrusted,
+    forwards_untrusted,
     given_objects_untrusted,
     wanted_objects_untrusted,
 )
@@ -481,6 +482,13 @@ WIRE_TARGETS = [
         "wanted-objects",
         _listed(wanted_objects_untrusted),
         lambda _: [pack([[JOB, InputRef(1, 0, bytes(16), 70_000, 0, None, [ONE, TWO]).to_wire()]])],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "forwarded-objects",
+        _listed(forwards_untrusted),
+        lambda _: [pack([[JOB, 1, 0, ONE]])],
         MSGPACK,
         (DecodeError,),
     ),

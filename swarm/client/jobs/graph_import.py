@@ -204,13 +204,16 @@ def order_graph(
         order = _up_to(graph, order, targets)
     position = {node: index for index, node in enumerate(order)}
     is_multigraph = graph.is_multigraph()
+    attributes = dict(graph.nodes(data=True))
+    predecessors = dict(graph.reverse(copy=False).adjacency())
+    sinks = set(targets) or {node for node, successors in graph.adjacency() if not successors}
     return [
         GraphTask(
             key=node,
-            attributes=_of_dot(graph.nodes[node]) if is_multigraph else graph.nodes[node],
-            needs=tuple(position[before] for before in graph.predecessors(node)),
-            edges=[_edge(before, node, found, is_multigraph) for before, found in graph.pred[node].items()],
-            is_sink=node in targets if targets else graph.out_degree(node) == 0,
+            attributes=_of_dot(attributes[node]) if is_multigraph else attributes[node],
+            needs=tuple(map(position.__getitem__, predecessors[node])),
+            edges=[_edge(before, node, found, is_multigraph) for before, found in predecessors[node].items()],
+            is_sink=node in sinks,
         )
         for node in order
     ]
@@ -240,6 +243,8 @@ def _edge(source: Hashable, target: Hashable, attributes: Mapping[Any, Any], is_
         (attributes,) = attributes.values()
     if not attributes:
         return Edge(source)
+    if len(attributes) == 1 and type(place := attributes.get("argument")) is int and place >= 0:
+        return Edge(source, place)
     attributes = _of_dot(attributes)
     argument: Any = attributes.get("argument")
     if argument is None:

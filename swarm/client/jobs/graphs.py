@@ -23,13 +23,14 @@ import socket
 import sys
 import time
 import traceback
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from swarm import builtins
 from swarm.client.console.stderr import say_once
+from swarm.client.jobs.building.call_forms import CallForms
 from swarm.client.jobs.building.edge_arguments import Parameters, with_results
 from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.jobs.building.node_options import NodeOptions
@@ -75,9 +76,12 @@ class StepBuilder(Protocol):
     """Adds the nodes of a graph as steps in the workspace; see `swarm.client.steps.building`."""
 
     def begin(
-        self, plan: GraphPlan, built: Iterable[Call | Program], works: Mapping[Call | Program, Hashable]
-    ) -> Iterable[tuple[GraphTask, Call | Program]]:
-        """Take the whole graph, and return the nodes to add with their work."""
+        self,
+        plan: GraphPlan,
+        build: Callable[[], list[Call | Program]],
+        works: Mapping[Call | Program, Hashable],
+    ) -> list[GraphTask]:
+        """Take the whole graph and what makes the work of its nodes; return the nodes to add."""
 
     def is_in_turns(self) -> bool:
         """Return whether no two tasks may run at once."""
@@ -171,29 +175,19 @@ def add_graph(
     builder.snapshots.is_attended = job.is_graph and not job.is_detached
     if job.is_detached:
         _forbid_shared_state(job, plan)
-    batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
     bunch = job.engine.bunch() if job.engine else contextlib.nullcontext()
     with bunch, builder.snapshots.sharing_arguments(), _works_of(plan.graph) as works:
-        each = _built(plan, options, works, builder.snapshots.shared(), steps is not None)
-        pairs = steps.begin(plan, each, works) if steps else zip(plan.tasks, each, strict=True)
+        each = _Works(plan, options, works, builder.snapshots.shared(), steps is not None)
+        tasks = steps.begin(plan, each.of_all, works) if steps else plan.tasks
         fan_outs = _fan_outs_of(job, plan, steps)
-        for graph_task, node_work in pairs:
+        nodes = _Nodes(job, each, steps, fan_outs, may_slice=not allows_failure)
+        for graph_task in tasks:
             key = graph_task.key
-            built, waits, item = _linked(job, graph_task, node_work, works, fan_outs)
             is_kept = graph_task.is_sink or key in wanted
-            builder.next.may_slice = not (graph_task.is_replay() or is_kept or allows_failure or fan_outs)
-            try:
-                future = (
-                    steps.add(graph_task, built, waits, is_kept, fan_outs, item)
-                    if steps
-                    else builder.add_task(built, waits, batch)
-                )
-            except TypeError as error:  # the arguments do not fit the function
-                raise GraphError(f"task {key!r}: {error}") from None
+            future, item = nodes.add(graph_task, is_kept)
             builder.graph.nodes[key] = future.task
             held.append(future)
-            built.future = None
             work = graph_task.attributes.get("task")
             if isinstance(work, (Call, Program)) and work in works:
                 work.future = future  # where it is an argument of other nodes, it stands for this one
@@ -306,8 +300,7 @@ def _works_of(graph: networkx.DiGraph[Any]) -> Iterator[dict[Call | Program, Has
     Inside, their futures are those of the graph; afterwards they are what they were.
     """
     found: dict[Call | Program, list[Hashable]] = {}
-    for key in graph.nodes:
-        work: object = graph.nodes[key].get("task")
+    for key, work in graph.nodes(data="task"):
         if isinstance(work, (Call, Program)):
             found.setdefault(work, []).append(key)
     before = [(known, known.future) for known in found]
@@ -329,35 +322,101 @@ def naming_task(key: Hashable) -> Iterator[None]:
         raise type(error)(f"task {key!r}: {error}") from None
 
 
-def _built(
-    plan: GraphPlan,
-    options: NodeOptions,
-    works: Mapping[Call | Program, Hashable],
-    shared: SharedArguments,
-    has_workspace: bool,
-) -> Iterator[Call | Program]:
-    signatures: dict[int, tuple[object, Parameters]] = {}
-    for task in plan.tasks:
+class _Nodes:
+    """Adds the nodes of one graph to its job."""
+
+    def __init__(
+        self,
+        job: ClientJob,
+        works: _Works,
+        steps: StepBuilder | None,
+        fan_outs: GraphFanOuts | None,
+        may_slice: bool,
+    ) -> None:
+        self._job = job
+        self._works = works
+        self._steps = steps
+        self._fan_outs = fan_outs
+        self._may_slice = may_slice and not fan_outs
+        self._forms = CallForms(job.builder)
+        self._batch: Batch = {}
+
+    def add(self, task: GraphTask, is_kept: bool) -> tuple[Future[Any], int]:
+        """Return the future of a node, and its item as `_linked` does; raises as `add_graph`."""
+        if (future := self._forms.add(task)) is not None:
+            return future, -1
+        builder, fan_outs = self._job.builder, self._fan_outs
+        built, waits, item = _linked(self._job, task, self._works.of(task), self._works.standing, fan_outs)
+        builder.next.may_slice = self._may_slice and not (task.is_replay() or is_kept)
+        try:
+            if self._steps:
+                future = self._steps.add(task, built, waits, is_kept, fan_outs, item)
+            else:
+                future = builder.add_task(built, waits, self._batch)
+        except TypeError as error:  # the arguments do not fit the function
+            raise GraphError(f"task {task.key!r}: {error}") from None
+        built.future = None
+        if fan_outs is None:
+            self._forms.learn(task, built, future)
+        return future, item
+
+
+class _Works:
+    """Gives the work of each node, with the results of its predecessors among its arguments.
+
+    Attributes:
+        standing: the tasks and programs that stand for nodes.
+    """
+
+    def __init__(
+        self,
+        plan: GraphPlan,
+        options: NodeOptions,
+        works: Mapping[Call | Program, Hashable],
+        shared: SharedArguments,
+        has_workspace: bool,
+    ) -> None:
+        self._plan = plan
+        self._options = options
+        self.standing = works
+        self._shared = shared
+        self._has_workspace = has_workspace
+        self._signatures: dict[int, tuple[object, Parameters]] = {}
+        self._ahead: dict[Hashable, Call | Program] = {}
+
+    def of_all(self) -> list[Call | Program]:
+        """Return that of all nodes, before any is added; raises GraphError."""
+        self._ahead = self._ahead or {task.key: self.of(task) for task in self._plan.tasks}
+        return list(self._ahead.values())
+
+    def of(self, task: GraphTask) -> Call | Program:
+        """Return that of one node; raises GraphError."""
+        if self._ahead:
+            return self._ahead[task.key]
         attributes = task.attributes
         with naming_task(task.key):
-            if not has_workspace and task.fans_out() and (task.is_command() or attributes.get("for_files")):
+            if (
+                not self._has_workspace
+                and task.fans_out()
+                and (task.is_command() or attributes.get("for_files"))
+            ):
                 raise GraphError("a step can fan out only in the workspace, which is turned off")
             if "allow_failure" in attributes:
                 say_once("allow_failure is ignored on a node; use add_edge(FIRST, NEXT, allow_failure=True)")
             if "task" in attributes:
-                built = _of_object(task, options)
-                placed = _placed_nodes(built, task, works, shared)
+                built = _of_object(task, self._options)
+                placed = _placed_nodes(built, task, self.standing, self._shared)
             else:
-                built = _of_keys(task, plan.folder, options.defaults)
+                built = _of_keys(task, self._plan.folder, self._options.defaults)
                 placed = None
             if isinstance(built, Call):
-                built = with_results(built, _with_own_item(task), placed, signatures)
-            elif named := [edge for edge in task.edges if edge.argument != ""]:
+                return with_results(built, _with_own_item(task), placed, self._signatures)
+            if named := [edge for edge in task.edges if edge.argument != ""]:
                 raise GraphError(
                     f"the edge from {named[0].source!r} names a parameter, and a command has none; "
                     "pass the result as its `stdin` or among its `inputs`"
                 )
-        yield built
+            return built
 
 
 def _with_own_item(task: GraphTask) -> GraphTask:

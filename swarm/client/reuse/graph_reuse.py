@@ -9,7 +9,6 @@ from __future__ import annotations
 import atexit
 import contextlib
 import functools
-import gc
 import itertools
 import os
 import sys
@@ -24,6 +23,7 @@ from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.console.stderr import say, say_once
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import TaskKeys
+from swarm.client.jobs.collector import without_collector
 from swarm.client.jobs.reruns import script_folder
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
 from swarm.client.management.task_records import finished_tasks
@@ -357,9 +357,7 @@ class GraphReuse:
 @contextlib.contextmanager
 def _planning(is_in_task: bool) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
-        if gc.isenabled():  # planning leaves few cycles, and searching for them takes a quarter of its time
-            gc.disable()
-            stack.callback(gc.enable)
+        stack.enter_context(without_collector())  # it would take a quarter of the time
         if is_in_task:  # which has not used the files of earlier runs by comparing them
             os.access(IGNORE_READS_MARK, os.F_OK)
             stack.callback(os.access, RECORD_READS_MARK, os.F_OK)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
@@ -74,14 +74,17 @@ class Steps:
         job.builder.files.as_step = functools.cache(self._as_step)
 
     def begin(
-        self, plan: GraphPlan, built: Iterable[Call | Program], works: Mapping[Call | Program, Hashable]
-    ) -> Iterable[tuple[GraphTask, Call | Program]]:
-        """Take the whole graph, the work of each node, and the tasks that stand for nodes."""
+        self,
+        plan: GraphPlan,
+        build: Callable[[], list[Call | Program]],
+        works: Mapping[Call | Program, Hashable],
+    ) -> list[GraphTask]:
+        """Take the graph, what makes its work, and the tasks that stand for nodes; return the nodes."""
         tasks = plan.tasks
         self._plan = plan
         self._commands = {task.key for task in tasks if task.is_command()}
         if self._commands or not self._job.is_graph:
-            built = list(built)
+            built = build()
             shared = self._builder.snapshots.shared()
             self._used = {
                 key for work in built for key, is_first in nodes_used(work, works, shared).items() if is_first
@@ -90,10 +93,10 @@ class Steps:
             self._used |= {edge.source for edge in edges if edge.is_each and not edge.is_order_only}
         peers = self._job.engine.session.peers if self._job.engine else []
         if self._is_checked and any(peer.is_untraced for peer in peers) and may_need_trace(tasks):
-            built = list(built)
+            built = build()
             self._mode = tracing.choose_mode(self._job, tasks, built, self._has_home and bool(self._commands))
             tasks = tracing.in_turns(tasks, built) if self._mode == tracing.SERIAL else tasks
-        return zip(tasks, built, strict=True)
+        return tasks
 
     def is_in_turns(self) -> bool:
         """Return whether no two tasks may run at once."""

@@ -127,12 +127,14 @@ class ResultKeeper:
 
         Such a file is deleted at once, so that no task begins with it before it is taken back.
         """
-        values = [value for task in tasks for value in (*task.inputs, task.function) if value is not None]
-        for name in dict.fromkeys([value.name for value in values if value.digest and value.data is None]):
+        values = [
+            value for task in tasks for value in (*task.inputs, task.function) if value and not value.data
+        ]
+        for name in dict.fromkeys([value.name for value in values if value.digest]):
             known = self._find(name)
             if known is None or known.size <= INLINE_SIZE_MAX:
                 continue
-            if _is_damaged(self._store / object_path(name), known.size):
+            if _is_damaged(f"{self._store}/{object_path(name)}", known.size):
                 self._log.event("object_damaged", {"object": object_path(name)})
                 self._kept.drop(name)
                 self._answers.on_object_missing(name, [])
@@ -274,10 +276,10 @@ def _in_steps(files: list[_File]) -> list[list[ObjectName]]:
     return groups
 
 
-def _is_damaged(path: Path, size: int) -> bool:
+def _is_damaged(path: str, size: int) -> bool:
     """Return whether a file is gone, or has not so many bytes; other errors are left to who reads it."""
     try:
-        return path.lstat().st_size != size
+        return os.lstat(path).st_size != size
     except OSError as error:
         return isinstance(error, FileNotFoundError)
 

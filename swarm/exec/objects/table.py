@@ -260,11 +260,10 @@ class ObjectTable:
 
     def _wait(self, entry: ObjectEntry, user: int, ref: InputRef) -> None:
         entry.waiters[user] = None
-        if ref.digest is None:
-            return
         if ref.holders:
             entry.holders = ref.holders
-        self._request(entry)
+        if ref.digest is not None:
+            self._request(entry)
 
     # Content
 
@@ -274,6 +273,12 @@ class ObjectTable:
         entry.is_released = entry.is_copy = False
         self._place(entry, output.digest, output.size, output.encoding, output.data)
         entry.is_worth_caching = is_worth_caching
+
+    def store_copy(self, name: ObjectName, output: Output) -> None:
+        """Do what :meth:`store` does, with an object that another node has too."""
+        entry = self._entry(name)
+        entry.is_copy = not entry.is_to_stay
+        self._place(entry, output.digest, output.size, output.encoding, output.data)
 
     def release(self, name: ObjectName) -> None:
         """No one needs the object any more, says the leader; present users here still end with it."""

@@ -68,6 +68,7 @@ _WATCHED_CALLS: Final = 2
 _WATCHED_INPUTS: Final = 8
 """Comparing an input takes up to two milliseconds, and a function that changes one mostly does so always."""
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
+_FEW: Final = 100
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
 
@@ -212,7 +213,7 @@ class PythonRunner:
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         if is_of_user:
             is_flat = given is None or (not kwargs and ATOMS.issuperset(map(type, args)))
-            has_generator = given and not is_flat and (given.inputs or may_have_generator(payload))
+            has_generator = given and not is_flat and given.may_have_generator(payload)
             self._state.before_call(
                 loaded, (args, kwargs) if has_generator else None, given.watched if given else None
             )
@@ -262,7 +263,8 @@ class PythonRunner:
         self, result: object, call: object, attempt: Attempt, output_count: int
     ) -> tuple[list[object], bool]:
         """Return the outputs as they travel, and whether one was a staged file."""
-        if type(result) in _NUMBERS and output_count == 1:
+        is_few = type(result) is tuple and len(result) <= _FEW and _NUMBERS.issuperset(map(type, result))
+        if (is_few or type(result) in _NUMBERS) and output_count == 1:
             data = pickle.dumps(result, PROTOCOL)
             if len(data) <= INLINE_SIZE_MAX:
                 return [[digest_of(data), len(data), ENCODING_PICKLE, data]], False
@@ -357,6 +359,13 @@ class _Arguments:
                 return load_call(payload, self._load if self.inputs or self._function.parts else None)
         finally:
             AS_ARGUMENT.reset(token)
+
+    def may_have_generator(self, payload: bytes) -> bool:
+        """Return False if the pickles of the arguments show that no random generator is among them."""
+        for given in self.inputs:
+            if given.encoding != ENCODING_PICKLE or given.data is None or _GLOBAL_OPCODE in given.data:
+                return True
+        return may_have_generator(payload) or bool(self.inputs and self._function.parts)
 
     def close_files(self) -> None:
         """Remove the files among the arguments."""

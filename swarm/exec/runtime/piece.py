@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, final
 
 from swarm.exec.runtime.attempt import Attempt
@@ -11,14 +12,14 @@ from swarm.exec.runtime.attempt import Attempt
 class RunningPiece:
     """The arguments are the fields of a PIECE frame (`swarm.wire.executor_frames`), if one came."""
 
-    def __init__(self, last_handle: int = 0, is_timed: bool = False) -> None:
+    def __init__(self, last_handle: int = 0, awaited: Sequence[int] = ()) -> None:
         self._last_handle = last_handle
-        self._is_timed = is_timed
+        self._awaited = frozenset(awaited)
         self._made: dict[str, list[Any]] = {}  # the fields of a `TaskInput`, by the name of its file
 
     def holds_result(self, attempt: Attempt) -> bool:
         """Return whether the success of an attempt waits for the end of the piece."""
-        return attempt.handle < self._last_handle and not self._is_timed
+        return attempt.handle < self._last_handle and attempt.handle not in self._awaited
 
     def note_success(self, attempt: Attempt, outputs: list[Any]) -> None:
         """Keep the outputs of an attempt, as they travel, for the tasks behind it."""

@@ -195,10 +195,9 @@ class Runner:
         if self._has_high_peak or leftovers.lacks_descriptors():
             return True
         is_due = time.monotonic() >= leftovers.due
-        if is_due:
-            self._outbox.flush()  # no result waits for the measuring
         if not attempt.disk_bytes and (not is_due or leftovers.is_known_to_fit()):
             return False
+        self._outbox.flush()  # no result waits for the measuring
         return self._folder.untraced(leftovers.is_too_much, attempt.disk_bytes)
 
     def _next_attempt(self, permitted: int) -> Attempt | None:

@@ -3,17 +3,17 @@
 Theory of operation
 -------------------
 The leader assigns attempts, and each becomes a *run* (`lifecycle`). A run waits until its inputs are in the
-object table (`inputs`): sent with the assignment, fetched from a holder, or made by an earlier run of this
-node. Ready runs go to executors in order of arrival (`dispatch`), each with the rest of its piece (`pieces`).
-When a run ends, its outputs enter the table and its dependents become ready at once. States are in
-`states`, objects in `swarm.exec.objects.table`.
+object table (`inputs`): sent with the assignment, fetched, forwarded (`forwarding`), or made by an earlier
+run of this node. Ready runs go to executors in order of arrival (`dispatch`), each with the rest of its piece
+(`pieces`). When a run ends, its outputs enter the table and its dependents become ready at once. States are
+in `states`, objects in `swarm.exec.objects.table`.
 
 `take_reports` returns the completions for the leader. A run that was cancelled, retracted or forgotten has
 none. A run whose input will never come, because its producer failed, waits until the leader cancels it.
 
 Effects: SpawnExecutor, RunTasks, RecallTasks, KillExecutor, FreezeExecutors, FetchObject, DropObject, Notify,
-AnswerClaim. Dispatching is done once per batch of inputs, when effects are taken.
-Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of all executors together.
+AnswerClaim, ForwardObject. Dispatching is done once per batch of inputs, when effects are taken.
+Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN, FROZEN and FORWARDED for all together.
 
 Invariants (`tests.worker_audit` checks them all; T1..T5 are the table's):
     I1  A run is filed under its order, its job and its attempt; an attempt has at most one run.
@@ -50,6 +50,7 @@ from swarm.exec.worker.blocked_tasks import Beside
 from swarm.exec.worker.claims import Claims
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.dispatch import TIMER_IDLE, TIMER_STALL, TIMER_TIMEOUT, Dispatcher
+from swarm.exec.worker.forwarding import TIMER_FORWARDED, Forwarding
 from swarm.exec.worker.groups import Groups
 from swarm.exec.worker.inputs import Inputs
 from swarm.exec.worker.lifecycle import Lifecycle
@@ -159,6 +160,7 @@ class ExecCore:
         self.segments: Final[list[ObjectName]] = []  # likewise; the new ones of those snapshots
         self._counts: Final = ExecCounts()
         self._inputs: Final = Inputs(node_id, self._runs, self._table, self._dispatcher, self._counts)
+        self._forwarding: Final = Forwarding(self._runs, self._table, self._timers, self._effects)
         self.lifecycle: Final = Lifecycle(
             config,
             node_id,
@@ -170,6 +172,7 @@ class ExecCore:
             self._inputs,
             self.groups,
             self.holding,
+            self._forwarding,
             self._counts,
         )
 
@@ -230,6 +233,12 @@ class ExecCore:
             if executor.start_s < 0 and len(executor.queue) == 1:
                 run.may_race = run.warms_up = True
                 self._effects.append(RecallTasks(run.executor, [run.handle], True, True))
+
+    def forward(self, orders: list[tuple[ObjectName, NodeId]], now: float) -> None:
+        """Send objects to other nodes, each as soon as it is here."""
+        self._advance_clock(now)
+        for name, target in orders:
+            self._forwarding.order(name, target)
 
     def release(self, names: list[ObjectName], now: float) -> None:
         """Drop objects that no one needs any more, each as soon as no run here needs it."""
@@ -509,6 +518,12 @@ class ExecCore:
         self._table.store(name, output)
         self._inputs.update_runs()
 
+    def take_forwarded(self, name: ObjectName, output: Output, now: float) -> None:
+        """Note a value that another node has forwarded: in the store when it has no data, else here."""
+        self._advance_clock(now)
+        self._forwarding.take(name, output, now)
+        self._inputs.update_runs()
+
     def adopt_object(self, name: ObjectName, output: Output, now: float) -> None:
         """Note a reused result that is in the store, and report it as a copy."""
         self._advance_clock(now)
@@ -561,6 +576,10 @@ class ExecCore:
                 self._dispatcher.recall_stalled(now)
             elif kind == TIMER_FROZEN:
                 self.holding.give_up()
+            elif kind == TIMER_FORWARDED:
+                for run in self._forwarding.overdue(now):
+                    self.lifecycle.give_back(run.key())
+                    self.lifecycle.drop(run, "a forwarded input has not come")
             # TIMER_RESPAWN only makes a pass happen.
 
     def _on_timeout(self, number: int, now: float) -> None:
@@ -587,6 +606,7 @@ class ExecCore:
             else:
                 self._dispatcher.run_pass(self._now)
             self._table.start_fetches()
+            self._forwarding.flush()
         effects = self._effects.copy()
         self._effects.clear()
         return effects
@@ -612,6 +632,8 @@ class ExecCore:
         self.may_report = self.printed.is_held_back()
         table = self._table
         told, returned, beside = self.lifecycle.completions, self.lifecycle.returned, self.beside.take_fresh()
+        if told:
+            self._forwarding.report()
         reports = Reports(told, self.printed.take(), table.lost, table.copied, returned, beside)
         self.lifecycle.completions = []
         self.lifecycle.returned = []

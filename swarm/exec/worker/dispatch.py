@@ -505,7 +505,7 @@ class Dispatcher:
             run.restored(),
             assignment.signature,
             assignment.digest_key,
-            assignment.timeout_s > 0,
+            assignment.timeout_s > 0 or len(run.forwards) > 0,
         )
 
     def _input_value(self, run: Run, index: int) -> InputValue:

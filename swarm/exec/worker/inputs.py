@@ -48,7 +48,7 @@ class Inputs:
         name = run.names[index]
         ref = reference_of(run, index)
         is_here = self._table.want(name, run.order, ref)
-        if not is_here and ref.digest is None and not self._runs.makes(name):
+        if not is_here and ref.digest is None and not (ref.is_forwarded() or self._runs.makes(name)):
             self._counts.orphan += 1
             self._table.report_lost(name, self._node_id)
         if self._table.settled or self._table.displaced:

@@ -19,6 +19,7 @@ from swarm.core.ids import AttemptKey, JobId, NodeId, ObjectName
 from swarm.exec.objects.table import ObjectTable, is_worth_caching
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.dispatch import Dispatcher
+from swarm.exec.worker.forwarding import Forwarding
 from swarm.exec.worker.groups import Groups
 from swarm.exec.worker.inputs import Inputs
 from swarm.exec.worker.pause import Holding
@@ -56,6 +57,7 @@ class Lifecycle:
         inputs: Inputs,
         groups: Groups,
         holding: Holding,
+        forwarding: Forwarding,
         counts: ExecCounts,
     ) -> None:
         self._config: Final = config
@@ -67,6 +69,7 @@ class Lifecycle:
         self._inputs: Final = inputs
         self._groups: Final = groups
         self._holding: Final = holding
+        self._forwarding: Final = forwarding
         self._counts: Final = counts
         self._pinned: Final = PinnedRuns(node_id, instance)
         self._order = 0
@@ -119,6 +122,7 @@ class Lifecycle:
             self._pinned.add(assignment)
         if not (self._finished and self._end_as_finished(run, now)):
             self._inputs.request(run, now)
+        self._forwarding.note_admitted(run, now)
 
     def _follows_writer(self, assignment: Assignment) -> bool:
         """Return whether an order was given ahead of a task that has written files, and so lacks those."""
@@ -212,6 +216,7 @@ class Lifecycle:
                 self._inputs.update_runs()
             if not may_be_followed:
                 self._return_followers((assignment.job, assignment.task, index))
+        self._forwarding.send_outputs(run)
 
     def fail_interrupted(self, now: float) -> None:
         """End the pinned and withdrawn runs whose executors were killed; other runs start again."""

@@ -31,8 +31,8 @@ class RunFrames:
         """Return the frames of the tasks, and their handles."""
         frames = [pack_executor_frame(self._frame_of(task)) for task in tasks]
         if len(tasks) > 1:
-            is_timed = any([task.is_timed for task in tasks])
-            frames.insert(0, pack_executor_frame([PIECE, tasks[-1].handle, is_timed]))
+            awaited = [task.handle for task in tasks if task.is_awaited]
+            frames.insert(0, pack_executor_frame([PIECE, tasks[-1].handle, awaited]))
         return b"".join(frames), [task.handle for task in tasks]
 
     def _frame_of(self, task: ExecutorTask) -> list[object]:

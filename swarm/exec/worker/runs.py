@@ -85,6 +85,12 @@ class Runs:
         tasks = self._by_job.get(name[0])
         return tasks is not None and name[1] in tasks
 
+    def maker_of(self, name: ObjectName) -> Run | None:
+        """Return the latest live run that would make this object."""
+        tasks = self._by_job.get(name[0])
+        siblings = None if tasks is None else tasks.get(name[1])
+        return None if siblings is None else siblings[-1]
+
     def all(self) -> list[Run]:
         """Return all live runs by arrival."""
         return list(self._by_order.values())

@@ -31,7 +31,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final, final
 
-from swarm.core.ids import AttemptKey, ObjectName
+from swarm.core.ids import AttemptKey, NodeId, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
 from swarm.wire.facts import digest_of_inputs
@@ -100,6 +100,7 @@ class Run:
         piece: None if it was ordered by itself.
         source_count: runs before it in its executor whose outputs it still lacks.
         readers: handles of the runs behind it in its executor that read its outputs.
+        forwards: the outputs that go to other nodes, each with its target.
         is_alone: it was in the queue of an executor that died and shares none again, so that the next
             death finds the right one.
         is_withdrawn, may_race: it was given back and can have no effect; it may go on all the same.
@@ -121,6 +122,7 @@ class Run:
         "executor",
         "fetch_began",
         "fetch_ended",
+        "forwards",
         "handle",
         "input_count",
         "is_alone",
@@ -167,6 +169,7 @@ class Run:
         self.piece: Piece | None = None
         self.source_count = 0
         self.readers: list[int] = []
+        self.forwards: list[tuple[int, NodeId]] = []
         self.fetch_began = 0.0
         self.fetch_ended = 0.0
         self.evidence = b""

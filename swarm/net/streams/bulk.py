@@ -41,7 +41,8 @@ GATHER_S: Final = 0.1
 """A taker with nothing to do sleeps until `GATHER_SIZE` bytes are there, but no longer than this."""
 THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
-"""How long a thread waits for the other side before trio does."""
+SCARCE_PATIENCE_S: Final = 0.05
+"""How long a thread waits for the other side before trio does; the second while threads are scarce."""
 NEXT_REQUEST_S: Final = 0.2
 """How long a thread that has sent everything waits for another request."""
 
@@ -147,10 +148,15 @@ async def send(
             note_silence(False)
 
 
+def linger_s() -> float:
+    """Return how long a thread may wait for more to do: not at all while threads are scarce."""
+    return NEXT_REQUEST_S if _threads.available_tokens >= THREAD_COUNT_MAX // 2 else 0.0
+
+
 def read_next_request(stream: TlsStream) -> bytes:
-    """Return what arrives within a moment, b"" at once while threads are scarce; blocks, for a `Further`."""
-    is_spare = _threads.available_tokens >= THREAD_COUNT_MAX // 2
-    return stream.read() if is_spare and _poll(stream.socket, selectors.EVENT_READ, NEXT_REQUEST_S) else b""
+    """Return what arrives within :func:`linger_s`; blocks, for a `Further`."""
+    wait_s = linger_s()
+    return stream.read() if wait_s and _poll(stream.socket, selectors.EVENT_READ, wait_s) else b""
 
 
 async def receive(
@@ -161,6 +167,7 @@ async def receive(
     stall_s: float,
     limit: RateLimit,
     on_held: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
+    further: Callable[[], int] = int,
 ) -> None:
     """Hand the next `size` bytes of a stream to `write`.
 
@@ -172,12 +179,13 @@ async def receive(
         stall_s: how long no byte may come.
         limit: how fast they may come.
         on_held: is awaited whenever the limit holds them back; it may use the stream.
+        further: is called in the thread when they have all come; returns how many more to take.
 
     Raises:
         ConnectionLost: the stream ended, broke or stalled.
         OSError: of `write`.
     """
-    taker = _Taker(stream, first, size, write, stall_s, Pace(limit))
+    taker = _Taker(stream, first, size, write, stall_s, Pace(limit), further)
     while not await _run_thread(taker):
         if taker.is_held:
             taker.is_held = False
@@ -242,7 +250,8 @@ class _Mover:
 
     def _is_silent(self) -> bool:
         """Wait for the other side, and return whether that was in vain."""
-        return not _poll(self._socket, self._events, min(self.stall_s, PATIENCE_S))
+        patience_s = PATIENCE_S if linger_s() else SCARCE_PATIENCE_S
+        return not _poll(self._socket, self._events, min(self.stall_s, patience_s))
 
 
 def _poll(sock: socket.socket, events: int, timeout_s: float) -> bool:
@@ -312,8 +321,10 @@ class _Taker(_Mover):
         write: Sink,
         stall_s: float,
         pace: Pace,
+        further: Callable[[], int],
     ) -> None:
         super().__init__(stream, selectors.EVENT_READ, stall_s, pace)
+        self._further = further
         self._write = write
         self._take_head = first if callable(first) else None
         if not callable(first):
@@ -362,6 +373,9 @@ class _Taker(_Mover):
             self._write(self._piece[:wanted])
             self._left -= wanted
             self._filled = 0
+            self._left = self._left or self._further()
+            if len(self._piece) < min(self._left, PIECE_SIZE):
+                self._piece = memoryview(bytearray(PIECE_SIZE))
         return True
 
     def _fill(self, end: int) -> bool:

@@ -226,6 +226,17 @@ class Exchange:
         await self._receive(inflater.write, self._unread)
         inflater.finish()
 
+    async def receive_pieces(self, write: Sink, size: int, further: Callable[[], int]) -> None:
+        """Hand `write` what follows the response, in a thread: `size` bytes, then as `further` says."""
+
+        def go_on() -> int:
+            nonlocal size
+            self._count("bytes_in", size)
+            size = further()
+            return size
+
+        await bulk.receive(self.stream, b"", size, write, self._stall_s, self.rates.down, further=go_on)
+
     async def _receive(self, write: Sink, size: int) -> None:
         if size > self._unread:
             raise h11.RemoteProtocolError(f"the body has {self._unread} bytes, not {size}")

@@ -29,7 +29,7 @@ from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, Headers, Ht
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import message_in_untrusted
-from swarm.net.transfer import batches, pack_deltas
+from swarm.net.transfer import batches, forwarding, pack_deltas
 from swarm.net.transfer.block_fetch import ANSWER_SIZE_MAX, BlockFetch, FindAddresses, Source
 from swarm.net.transfer.blocks import BLOCK_SIZE
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
@@ -433,6 +433,21 @@ class ObjectClient:
         if status not in (201, 422):
             raise StorageError(f"the node refused the object: {message_in_untrusted(body)}")
         return status == 201
+
+    async def forward(self, outgoing: forwarding.Outgoing) -> None:
+        """Send values to a node until none has come for a while.
+
+        Raises:
+            ConnectFailed, ConnectionLost, RemoteProtocolError: some of them may not have arrived.
+            OSError: a file cannot be read.
+        """
+        async with self.request(
+            (outgoing.last.target, outgoing.last.addresses), "PUT", forwarding.PATH, []
+        ) as http:
+            told = await http.receive_short(ANSWER_SIZE_MAX)
+            if http.status != 200:
+                raise ConnectionLost(f"the node answers: {message_in_untrusted(told)}")
+            await outgoing.send(http)
 
     async def _put(
         self, node: Source, target: str, headers: Headers, spans: list[Span], wait_s: float = 0.0

@@ -7,6 +7,7 @@ are no object are JSON, refusals with a "message". Files are read and written in
 time; a thread that has sent a whole object answers the next request itself if that is for another.
 Objects of medium size also travel together (`swarm.net.transfer.batches`), and so do slices of
 indexed objects (`swarm.net.transfer.slices`). For workspaces, see `pack_deltas` and `chunk_logs`.
+Values that come unasked have a stream of their own (`forwarding`).
 ``GET /cached/<job>.<digest>`` gives an entry of `swarm.exec.ipc.result_cache`.
 """
 
@@ -37,7 +38,7 @@ from swarm.net.streams.compression import Compression
 from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
-from swarm.net.transfer import batches, chunk_logs, pack_deltas, slices
+from swarm.net.transfer import batches, chunk_logs, forwarding, pack_deltas, slices
 from swarm.net.transfer.batches import HEADER_DIGEST
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
@@ -119,6 +120,7 @@ class ObjectServer:
         control: Callable[[str], Awaitable[str]] | None = None,
         on_draft: Callable[[ObjectName, bytes, int, int], None] | None = None,
         on_replica: Callable[[ObjectName], None] = lambda _: None,
+        on_forwarded: forwarding.OnValue = lambda *_: None,
     ) -> None:
         """Prepare.
 
@@ -138,11 +140,13 @@ class ObjectServer:
             free_bytes_min: a PUT that would leave less of the disk free is refused.
             on_draft: in place of `on_put`, for an object that was not synced; None syncs all.
             on_replica: in place of `on_put`, for an object that another node has pushed.
+            on_forwarded: likewise, for a value that another node has forwarded.
         """
         self._store: Final = store
         self._on_put: Final = on_put
         self._on_draft: Final = on_draft
         self._on_replica: Final = on_replica
+        self._on_forwarded: Final = on_forwarded
         self._store_bytes_max: Final = store_bytes_max
         self._free_bytes_min: Final = free_bytes_min
         self._health: Final = health
@@ -189,7 +193,10 @@ class ObjectServer:
         assert isinstance(request, h11.Request), "a server receives requests"
         self._counts["requests"] += 1
         try:
-            await self._answer(http, request.method, request.target.decode("ascii", "replace"))
+            if (request.method, request.target) == (b"PUT", forwarding.PATH.encode()):
+                await self._take_forwarded(http)
+            else:
+                await self._answer(http, request.method, request.target.decode("ascii", "replace"))
         except _Refused as refusal:
             self._counts[refusal.counter] += 1
             close = [(b"connection", b"close"), *refusal.headers]
@@ -236,6 +243,26 @@ class ObjectServer:
         else:
             allow = (b"allow", b"GET, HEAD, PUT")
             raise _Refused(405, "objects are read with GET and written with PUT", "bad_requests", allow)
+
+    async def _take_forwarded(self, http: Exchange) -> None:
+        """Take values until the sender closes the connection; raises ConnectionLost then."""
+        if http.rates.down.is_closed:
+            raise _Refused(503, f"this node takes no objects now: {self._why_closed()}", "closed")
+        await self._check_quota(forwarding.RESERVED_BYTES)
+        token = trio.lowlevel.current_trio_token()
+
+        def reserve(size: int) -> None:
+            try:
+                trio.from_thread.run(self._check_quota, size, trio_token=token)
+            except _Refused as refusal:
+                raise ConnectionLost(str(refusal)) from None
+
+        def tell(name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
+            token.run_sync_soon(self._on_forwarded, name, digest, size, encoding)
+
+        incoming = forwarding.Incoming(self._store, reserve, tell)
+        await http.answer_json(200, {}, [(b"connection", b"close")])
+        await incoming.receive(http)
 
     async def _answer_near(self, http: Exchange, method: bytes, pid: str, listed: bytes) -> None:
         if method == b"PUT":

@@ -802,6 +802,7 @@ class Job:
         self.note_attempt(task, attempt)
         self.transition(task, ASSIGNED)
         task.ahead = is_ahead
+        task.targets = None
         task.is_outdated = False
         self.outbox.has_changed = True
 

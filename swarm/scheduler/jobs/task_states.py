@@ -7,8 +7,8 @@
        └────── input lost ─────┴── node lost ───────┘<── output lost ─┘
     any but DONE ──> FAILED (own error, or an input's) or CANCELLED
 
-ASSIGNED may also follow WAITING: a task whose unfinished inputs are all being made on one node is
-given to that node as a *follower* (`swarm.scheduler.placement.pieces`), and waits there for them.
+ASSIGNED may also follow WAITING: a task whose unfinished inputs are all being made is given to a node as a
+*follower* (`swarm.scheduler.placement.pieces`), and waits there until they are made there or forwarded.
 
 `TRANSITIONS` lists every change, and `Job.transition` alone makes them.
 """
@@ -96,6 +96,7 @@ class Task:
         holders: nodes that have all outputs, oldest first (a dict used as an ordered set). Where some are
             large only those count: the small ones are in the completion, and on no disk by themselves.
         copies: the outputs that nodes were given or fetched, one by one, as far as `holders` does not tell.
+        targets: (node, output) -> when its last attempt was told to forward that; None for none.
         copy_count: how often a node was added to either, so that an observer need not compare them.
         inputs_digest: of the winner.
         deaths: executors that this task has killed.
@@ -148,6 +149,7 @@ class Task:
         self.outputs: list[Output] | None = None
         self.holders: dict[NodeId, bool] = {}
         self.copies: dict[NodeId, dict[int, bool]] = {}
+        self.targets: dict[tuple[NodeId, int], float] | None = None
         self.copy_count = 0
         self.inputs_digest = b""
         self.deaths = 0

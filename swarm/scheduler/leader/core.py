@@ -38,6 +38,7 @@ from swarm.scheduler.leader.lifecycle.completions import Completions
 from swarm.scheduler.leader.lifecycle.intake import Intake, take_intent, take_waiting
 from swarm.scheduler.leader.lifecycle.job_cleanup import tell_end
 from swarm.scheduler.leader.lifecycle.job_ends import JobEnds
+from swarm.scheduler.leader.lifecycle.overtaking import Overtaking, is_running
 from swarm.scheduler.leader.lifecycle.reports import (
     completions_untrusted,
     take_beside,
@@ -80,7 +81,7 @@ from swarm.scheduler.term import (
     TIMER_UNLOCATED,
 )
 from swarm.wire.codec import Body
-from swarm.wire.facts import REUSED
+from swarm.wire.facts import REUSED, Completion
 from swarm.wire.files import FILES_OP, is_name_record
 from swarm.wire.messages import (
     ASK,
@@ -158,6 +159,7 @@ class Scheduler:
             self._effects,
             self.counts,
         )
+        self._overtaking: Final = Overtaking()
         self._ends: Final = JobEnds(components, self._takeover)
         self._requests: Final = Requests(components, self._takeover)
         self._progress: Final = ProgressReports(self.term, self._effects)
@@ -447,7 +449,10 @@ class Scheduler:
                 self.replicator.note_synced(found, now)
         elif kind == OBJECT_PUSHED:
             name = (body.take_id(JOB_ID_SIZE), body.take_int(), body.take_int())
-            self.replicator.note_pushed(name, sender, body.take_id(NODE_ID_SIZE), body.take_bool(), now)
+            target, is_done = body.take_id(NODE_ID_SIZE), body.take_bool()
+            self.replicator.note_pushed(name, sender, target, is_done, now)
+            if not is_done and sender in self.dispatcher.workers:
+                self.dispatcher.workers[sender].note_cut(target, True, now)
         else:
             self._takeover.on_losses(sender, body.take_list(), now)
 
@@ -495,14 +500,27 @@ class Scheduler:
             if completion.node == REUSED and job_id in self.jobs and self.jobs[job_id].parts.added:
                 self.counts["late"] += 1  # no client may give results to a job that it does not submit
             elif self._records.add_completion(job_id, completion, is_live):
-                self._takeover.on_completion(job_id, completion, is_live, now)
                 job = self.jobs.get(job_id)
-                if is_live and (job is None or not job.is_final_task(completion.task)):
-                    self.pending.note_outputs(job_id, completion)
+                if not (is_live and job is not None and self._overtaking.holds(job, completion)):
+                    self._apply_completion(job_id, completion, is_live, now)
             else:
                 self.counts["duplicates"] += 1
         if sender == self._me and not self.term.is_collecting:
             self.custody.spread_own(completions, now)
+
+    def _apply_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
+        self._takeover.on_completion(job_id, completion, is_live, now)
+        job = self.jobs.get(job_id)
+        if is_live and (job is None or not job.is_final_task(completion.task)):
+            self.pending.note_outputs(job_id, completion)
+
+    def _apply_overtaking(self, now: float) -> None:
+        """Apply the completions that have waited for those of their inputs, unless they still do."""
+        for job_id in list(self._overtaking.waiting):
+            job = self.jobs.get(job_id)
+            for completion in self._overtaking.take(job_id):
+                if job is not None and not self._overtaking.holds(job, completion):
+                    self._apply_completion(job_id, completion, is_running(job, completion), now)
 
     def _receive_query(self, sender: NodeId, body: Body, now: float) -> None:
         request, op = body.take_int(), body.take_text()
@@ -610,6 +628,7 @@ class Scheduler:
 
     def _catch_up(self, now: float) -> None:
         """Apply the votes, held reports and intents that have arrived since the last pass."""
+        self._apply_overtaking(now)
         for job_id in list(self.dispatcher.redundancy.open):
             if not self.jobs[job_id].pause.is_loading:
                 self._completions.judge(self.jobs[job_id], now)

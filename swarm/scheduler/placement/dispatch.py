@@ -31,9 +31,11 @@ from swarm.scheduler.placement.decisions import (
     WHY_FOLLOWS,
     WHY_INPUTS_THERE,
     WHY_ONLY_FIT,
+    WHY_PLANNED,
     WHY_SECOND_RUN,
 )
 from swarm.scheduler.placement.early_loads import HELD_PER_PASS, awaited_by_load
+from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.group_orders import describe_groups, needs_slices
 from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
@@ -53,7 +55,9 @@ from swarm.scheduler.placement.node_choice import (
 from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.pieces import Member
 from swarm.scheduler.placement.planning.experience import Experience
+from swarm.scheduler.placement.planning.plan import Plan
 from swarm.scheduler.placement.planning.planner import Course, Planner
+from swarm.scheduler.placement.planning.queues import Queues, report_pause_s, runs_low
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.second_runs import (
     AWAITS_HOME,
@@ -75,6 +79,7 @@ from swarm.wire.messages import (
     KIND_PROGRAM,
     KIND_PYTHON,
     KIND_SCRIPT,
+    OBJECT_FORWARD,
     OBJECT_GIVE,
     OBJECT_WANTED,
     RELEASE_OBJECTS,
@@ -126,7 +131,9 @@ class Dispatcher:
         self._listed: list[Worker] = []  # for the loops of every pass: compiled code walks a list faster
         self.experience: Final = experience or Experience(config)
         self.estimates: Final = self.experience.estimates
-        self.planner: Final = Planner(config, self.estimates, self.experience.links)
+        self.forwarding: Final = Forwarding(self.workers, self.estimates, self.experience.links)
+        self.planner: Final = Planner(config, self.estimates, self.experience.links, self.forwarding)
+        self._queues: Final = Queues(config, self.forwarding)
         self.delayed: list[tuple[float, Job, Task]] = []
         self.checkpoints: dict[JobId, dict[int, TaskCheckpoint]] = {}  # those of the scheduler
         self.names: dict[NodeId, str] = {}  # likewise; of absent members too
@@ -184,7 +191,7 @@ class Dispatcher:
     def remove_worker(self, node: NodeId) -> Worker | None:
         """Forget a node."""
         self._fitting = {}
-        for orders in (self._assign, self._bring, self._cancel, self._release):
+        for orders in (self._assign, self._bring, self._cancel, self._release, self.forwarding.orders):
             orders.pop(node, None)
         self._members.pop(node, None)
         self.planner.fetcher.orders.pop(node, None)
@@ -258,6 +265,8 @@ class Dispatcher:
             shares.begin(jobs, self.workers, self._listed, now)
             while (served := shares.next_job()) is not None:
                 shares.end_turn(self._take_turn(served, shares.most, now))
+            for plan in self.planner.plans() if self.pieces.is_on else []:
+                self._fill_queues(plan, now)
             for node, attempts in shares.finish(now).items():
                 self.retract(node, attempts)
             for job in jobs:
@@ -268,6 +277,25 @@ class Dispatcher:
                 self._effects.extend(self._cold_starts.take_back(self._listed, now))
             self.planner.wake_at = min(self.planner.wake_at, self.maps.wake_at, self._cold_starts.due_at)
         self.planner.finish(now)
+
+    def _fill_queues(self, plan: Plan, now: float) -> None:
+        """Give out the next steps of a plan ahead of time; see `planning.queues`."""
+        job = plan.job
+        filled: dict[NodeId, Worker] = {}
+        count = -1 if runs_low(plan) else len(plan.steps)
+        while count != len(plan.steps):
+            count = len(plan.steps)
+            for lane in plan.lanes:
+                task = self._queues.next_task(plan, lane, now)
+                if task is None or not self.nesting.admitting(job, task, [lane.worker]):
+                    continue
+                if task.state == READY and awaited_by_load(job, task, self.estimates) >= 0:
+                    continue
+                task.why, task.why_node, task.why_s = WHY_PLANNED, lane.worker.node, lane.steps[0].run_s
+                self.give(job, task, lane.worker, task.state != READY, True, is_queued=True)
+                filled[lane.worker.node] = lane.worker
+        for worker in filled.values():
+            self.pieces.note_queued(worker, report_pause_s(plan), now)
 
     def _place_second_runs(self, job: Job, review: Review, now: float) -> None:
         """Give out the open tasks of a job, ahead of all others: finished work waits for them."""
@@ -591,8 +619,19 @@ class Dispatcher:
         if job.pause.report(stall) and stall:
             self._effects.append(Notify("job_stalled", {"job": short(job.job), "reason": stall}))
 
-    def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool, is_fixed: bool = False) -> None:
-        """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
+    def give(
+        self,
+        job: Job,
+        task: Task,
+        worker: Worker,
+        is_ahead: bool,
+        is_fixed: bool = False,
+        is_queued: bool = False,
+    ) -> None:
+        """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`.
+
+        A task that `is_queued` is part of a deep queue (`planning.queues`).
+        """
         stack: InputRef | None = None
         layers: list[int] | None = None
         if job.has_layers:
@@ -600,8 +639,11 @@ class Dispatcher:
                 return
             stack, layers = job.layers.for_order(job.tasks, task, worker.node)
             job.layers.link(job.tasks, task, layers)
-        attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
+        may_forward = (
+            len(self._listed) > 1 and len(spec.inputs) > 0 and self.forwarding.suits(job, task, worker)
+        )
+        attempt = job.start(task, worker.node, is_ahead)
         if spec.kind == KIND_SCRIPT and job.is_single() and not job.classes.has_validation:
             self.scripts_given.append((job.job, task.index, attempt, worker))
         is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
@@ -610,7 +652,7 @@ class Dispatcher:
             filled = min(self.estimates.output_bytes(task, 0) * spec.output_count / QUEUED_BYTES_MAX, 0.5)
             estimate_s = max(estimate_s, filled * self._config.window_s * worker.speed)
         given = worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
-        given.is_guessed = not self.estimates.is_measured(task)
+        given.is_guessed, given.is_queued = not self.estimates.is_measured(task), is_queued
         self.planner.note_given(job, task)
         if len(self._listed) > 1 and not spec.options.pin:
             self._cold_starts.note_given(job, task, attempt, worker, self.now)
@@ -630,16 +672,18 @@ class Dispatcher:
             leave_layers_remote(job, task, worker, order)
         if job.client.home and job.meta.has_commands:
             prefer_peers(job, task, worker, order)
-        row = order.to_wire()
         if _is_overloaded(order):
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             order = make_assignment(job, task, attempt, worker.node, is_lent, saved, stack, layers)
             order.digest_key = digest_key
-            row = order.to_wire()
-        if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
-            refer_to_payload(row, task.part, order.payload)
-        self._order(worker, row, self.pieces.member(job, task, given, is_ahead))
+        if may_forward:
+            worker.prolong(given, self.forwarding.arrange(job, order, worker, self.now))
+        # On several slots, a piece of a deep queue would hold up the tasks of the others.
+        is_in_piece = worker.slots <= 1 if is_queued else is_ahead
+        self._order(
+            worker, _row_of(job, task, worker, order), self.pieces.member(job, task, given, is_in_piece)
+        )
         if job.client.is_attached and worker.node in job.client.home:
             self._own.setdefault(worker.node, {})[job.job] = True
 
@@ -783,8 +827,8 @@ class Dispatcher:
         for task, holders in job.pack_finished(most if may_pack else 0):
             self.release(job, task.index, task.spec.output_count, holders)
 
-    def recall_ahead(self, job: Job, task: Task, makers: tuple[NodeId, ...] = ()) -> None:
-        """Take back the attempts that were given out ahead of `task`, except on nodes that have its outputs.
+    def recall_ahead(self, job: Job, task: Task, makers: list[NodeId] | None = None) -> None:
+        """Take back the attempts that were given out ahead of `task`, except on nodes that get its outputs.
 
         Args:
             job, task: what has ended, or was taken back.
@@ -797,7 +841,7 @@ class Dispatcher:
                 if job.tasks.state_of(index) == ASSIGNED and job.tasks[index].ahead:
                     dependent = job.tasks[index]
                     for attempt, node in list(dependent.running.items()):
-                        if source is not task or node not in makers:
+                        if source is not task or makers is None or node not in makers:
                             self.cancel(job, index, attempt, node)
                             job.give_back(dependent, attempt)
                             stack.append(dependent)
@@ -851,6 +895,7 @@ class Dispatcher:
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
         orders = len(self._cancel) + len(self._bring) + len(self._assign) + len(self._release)
+        orders += len(self.forwarding.orders)
         return orders + len(self._effects) + len(self.planner.fetcher.orders) > 0
 
     def take_effects(self) -> list[Effect]:
@@ -864,6 +909,7 @@ class Dispatcher:
         self._assign.clear()
         self._members.clear()
         self._own.clear()
+        _flush(self.forwarding.orders, OBJECT_FORWARD, effects)
         for node, rows in self.planner.fetcher.orders.items():
             effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])
         self.planner.fetcher.orders.clear()
@@ -891,6 +937,13 @@ class Dispatcher:
             messages.append(Message(node, ASSIGN, body))
             first += len(batch)
         return messages
+
+
+def _row_of(job: Job, task: Task, worker: Worker, order: Assignment) -> list[object]:
+    row = order.to_wire()
+    if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
+        refer_to_payload(row, task.part, order.payload)
+    return row
 
 
 def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:

@@ -73,7 +73,11 @@ class Member:
 
 @final
 class Pieces:
-    """Decides how much a node gets at once, and cuts that; see the module's text."""
+    """Decides how much a node gets at once, and cuts that; see the module's text.
+
+    Attributes:
+        is_on: whether queues may be deep, because no jobs compete.
+    """
 
     def __init__(self, estimates: Estimates, window_s: float) -> None:
         self._estimates: Final = estimates
@@ -81,14 +85,14 @@ class Pieces:
         self._slots = 0.0
         self._contended_until = self._queued_until = -math.inf
         self._pauses_s: Final[dict[NodeId, float]] = {}
-        self._is_on = False
+        self.is_on = False
 
     def begin(self, slots: float, waiting_jobs: int, now: float) -> None:
         """Begin a pass over a mesh with so many slots, in which so many jobs have ready tasks."""
         if waiting_jobs > 1:
             self._contended_until = now + DRAIN_S
         self._slots = slots
-        self._is_on = now >= self._contended_until
+        self.is_on = now >= self._contended_until
 
     # How much a node gets
 
@@ -104,7 +108,7 @@ class Pieces:
 
     def _has_plenty(self, job: Job, task: Task) -> bool:
         if (
-            not self._is_on
+            not self.is_on
             or job.counters.ready <= self._slots
             or job.classes.has_validation
             or job.meta.caller is not None
@@ -122,6 +126,11 @@ class Pieces:
         if is_delayed and worker.cpus >= 2 * worker.slots:
             run_s = self._estimates.task_s(task) / worker.speed
             self._pauses_s[worker.node] = extra_window_s(run_s, LARGE_EXTRA_S, 0.0) / 2
+
+    def note_queued(self, worker: Worker, pause_s: float, now: float) -> None:
+        """Note that a node has got a deep queue, and may gather its reports for so long."""
+        self._queued_until = now + DRAIN_S
+        self._pauses_s[worker.node] = pause_s
 
     def take_report_pause_s(self, node: NodeId) -> float:
         """Return the pause between reports that goes with a node's next assignments, 0 for the usual one."""
@@ -147,9 +156,10 @@ class Pieces:
 
     def member(self, job: Job, task: Task, given: Given, is_follower: bool) -> Member:
         """Return what :meth:`cut` needs of an attempt that has just been given out."""
-        if given.is_guessed or not _may_share(job, task):
+        if given.is_guessed or not _may_share(job, task) or (given.is_queued and not is_follower):
             return Member()
-        waiting_count = 0 if job.counters.ready > self._slots or self.is_tiny(task) else len(task.dependents)
+        is_unhurried = given.is_queued or job.counters.ready > self._slots or self.is_tiny(task)
+        waiting_count = 0 if is_unhurried else len(task.dependents)
         return Member((job.order << _CLASS_BITS) + task.klass, given.run_s, is_follower, waiting_count)
 
     def cut(self, worker: Worker, members: list[Member]) -> list[int]:

@@ -34,7 +34,8 @@ from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 
-FACTS_FLUSH_S: Final = 0.1
+FACTS_FLUSH_S: Final = 0.25
+PASSING_S: Final = 0.1
 OWN_FLUSH_S: Final = 0.01
 """Pauses between what keepers are sent: in general, and when it has completions of the leader's own node."""
 SEND_PAUSE_S: Final = 0.25
@@ -147,8 +148,8 @@ class Custody(Part):
     def spread_own(self, own: list[tuple[JobId, Completion]], now: float) -> None:
         """Let the keepers have what this very node has computed: it would be lost with its leader.
 
-        It leaves before any client is told, unless it took less time than the pause for tiny tasks. A
-        large intermediate result of a short task is in no hurry: it would be lost with this node anyway.
+        It leaves before any client is told, unless it took less time than the pause for tiny tasks. An
+        intermediate result of a short task is in no hurry: it is soon made again.
         """
         if all([self._is_passing(job, completion) for job, completion in own]):
             self.want_spread(now)
@@ -161,8 +162,7 @@ class Custody(Part):
         job = self.term.jobs.get(job_id)
         if job is None or completion.task not in job.tasks or job.tasks.is_kept(completion.task):
             return False
-        outputs = completion.outputs
-        return outputs is not None and outputs[0].data is None and completion.duration_s < FACTS_FLUSH_S
+        return completion.outputs is not None and completion.duration_s < PASSING_S
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""

@@ -127,14 +127,27 @@ class Fingerprints:
     def of(self, value: object, key: bytes = b"") -> bytes:
         """Return the digest of a value and of an earlier digest; raises whatever pickling does."""
         self._seen = {}
-        return _digest(key + self._encode(value))
+        return self.finish(key + self.encode(value))
+
+    def finish(self, encoded: bytes) -> bytes:
+        """Return the digest of what :meth:`encode` has given."""
+        return _digest(encoded)
+
+    def number(self, item: object) -> None:
+        """Count an object as met, as :meth:`encode` does."""
+        self._seen[id(item)] = len(self._seen), item
+
+    def is_flat(self, item: tuple[object, ...]) -> bool:
+        """Return whether a tuple is encoded in one step."""
+        return _is_flat(item)
 
     def of_each(self, values: Iterable[object]) -> list[bytes]:
         """Return a digest of each value, which also tells what it shares with the earlier ones."""
         self._seen = {}
-        return [_digest(self._encode(one)) for one in values]
+        return [_digest(self.encode(one)) for one in values]
 
-    def _encode(self, item: Any) -> bytes:
+    def encode(self, item: Any) -> bytes:
+        """Return the bytes that stand for a part of a value; raises whatever pickling does."""
         kind = type(item)
         if kind in ATOMS and kind is not str and kind is not bytes:
             return marshal.dumps(item, 2)  # later versions of the format depend on reference counts
@@ -156,7 +169,7 @@ class Fingerprints:
             if kind is bytes or not self._mark or self._mark not in data:
                 return data if len(data) < _LARGE else self._remember(item, b"=" + _digest(data))
         label, *parts = self._parts(item)
-        data = b"#" + _digest(marshal.dumps([label, *[self._encode(one) for one in parts]], 2))
+        data = digest_of_parts([label, *[self.encode(one) for one in parts]])
         return self._remember(item, data) if kind is self._array_type and not item.dtype.hasobject else data
 
     def _encode_repeated(self, item: object) -> bytes:
@@ -183,7 +196,7 @@ class Fingerprints:
         met_count = len(self._met_again)
         outer_named = self._named
         named = self._named = {}
-        data = self._encode(item)
+        data = self.encode(item)
         self._named = outer_named
         own = dict(itertools.islice(self._seen.items(), place, None))
         met = self._met_again[met_count:]
@@ -196,7 +209,7 @@ class Fingerprints:
 
     def _apart(self, item: object) -> bytes:
         """Encode something without numbering the objects in it."""
-        count, data = len(self._seen), self._encode(item)
+        count, data = len(self._seen), self.encode(item)
         while len(self._seen) > count:
             self._seen.popitem()
         return data
@@ -375,6 +388,11 @@ def _words_in(code: CodeType, docstring: str | None = None) -> frozenset[str]:
         elif isinstance(constant, str) and constant != docstring:
             words.update(re.findall(r"\w+", constant))
     return frozenset(words)
+
+
+def digest_of_parts(parts: list[Any]) -> bytes:
+    """Return the encoding of a value, given a label and the encodings of what it consists of."""
+    return b"#" + _digest(marshal.dumps(parts, 2))
 
 
 def _digest(data: Any) -> bytes:

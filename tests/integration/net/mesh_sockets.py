@@ -111,6 +111,7 @@ class Station:
         self.drafts = Drafts()
         self.spare: list[Path] = []
         self.rates = Rates()
+        self.forwarded = []
         self.objects = ObjectServer(
             store,
             lambda name, digest, size, encoding: self.puts.append((name, digest, size, encoding)),
@@ -120,6 +121,7 @@ class Station:
             make_room=self._make_room,
             rates=self.rates,
             on_replica=self.replicas.append,
+            on_forwarded=lambda *value: self.forwarded.append(value),
         )
         self.server = Server(self.sockets, self.credentials, self.links, self.sessions, self.objects)
         self.scope = trio.CancelScope()

@@ -55,6 +55,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.GatherSlices, (NAME, [NAME], [(NAME, b"x")], [(b"n", [PLACE], [(NAME, b"d")])])),
     (effects.RepairBlock, (NAME, 9, [0], [(b"n", [PLACE])])),
     (effects.PushObject, (NAME, b"d", b"n", [PLACE])),
+    (effects.ForwardObject, (NAME, b"d", 5, 1, b"n", [PLACE])),
     (effects.KeepObject, (NAME, b"d", True)),
     (effects.ReadObject, (NAME,)),
     (effects.SpillObject, (NAME, b"x")),

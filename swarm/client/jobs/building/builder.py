@@ -27,6 +27,7 @@ from swarm.client.jobs.building.data_tasks import DataTasks
 from swarm.client.jobs.building.graph_nodes import GraphNodes
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.building.mesh_link import MeshLink
+from swarm.client.jobs.building.models import Arguments, Model
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.building.next_tasks import Extension, NextTasks
 from swarm.client.jobs.building.pending import PendingTasks
@@ -100,6 +101,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.signing import JobSigner
+    from swarm.workspace.project import Workspace
 
 _FULL_LOOK_S: Final = 0.02
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
@@ -118,6 +120,7 @@ class JobBuilder:
 
     Attributes:
         parts_taken: how many parts exist so far.
+        last_environment: of the last task that was added with all checks.
         weight: of those parts; see `Part`.
         level: the highest feature level that a task of those parts needs.
         run_count: how many tasks were added that are not mere data.
@@ -164,6 +167,7 @@ class JobBuilder:
         self.keys: TaskKeys | None = None
         self.brings_foreign = False
         self._state = NO_STATE
+        self.last_environment = b""
         self._repeats: Final = Repeats() if is_session else None
         self._values: Final[weakref.WeakKeyDictionary[Future[Any], Data]] = weakref.WeakKeyDictionary()
 
@@ -764,6 +768,7 @@ class JobBuilder:
         adopted: Future[Any] | None = None,
     ) -> Future[Any]:
         options = self.setup.complete(options, function, payload, inputs, is_repeated)
+        self.last_environment = options.environment
         manifest, fixed = None, self._fixed_inputs.get(options.environment)
         if fixed is None:
             self.setup.job_environments().prepare(options.environment, self.link.list_nodes)
@@ -868,19 +873,20 @@ class JobBuilder:
             self.names.outputs[future.index] = names
         if slices:
             self.groups.sliced[future.index] = slices
-        environments = self.setup.environments
-        workspace = environments.workspaces.get(task.options.environment) if environments else None
-        if (
-            workspace is not None
-            and workspace.is_in_place
-            and not self._is_step(task)
-            and (task.kind == KIND_PYTHON or workspace.is_live)
-        ):
+        if (workspace := self._workspace_written_by(task)) is not None:
             sources: list[int] = []
             for source in task.inputs[:own_count:2]:
                 sources += self.groups.members_of(source) or [source]
             version = self.setup.job_environments().latest(workspace) if sources else None
             self._expect_writes(future.index, workspace, future, sources, version)
+
+    def _workspace_written_by(self, task: PendingTask) -> Workspace | None:
+        """Return the workspace to which a task sends its writes directly, if there is one."""
+        environments = self.setup.environments
+        workspace = environments.workspaces.get(task.options.environment) if environments else None
+        if workspace is None or not workspace.is_in_place or self._is_step(task):
+            return None
+        return workspace if task.kind == KIND_PYTHON or workspace.is_live else None
 
     def _make_environments(self) -> JobEnvironments:
         from swarm.client.specs.environments import JobEnvironments  # few jobs have any
@@ -913,6 +919,55 @@ class JobBuilder:
         self.names.by_task[index] = pending.name
         self.pending.append(index, pending)
         return index
+
+    def model_of(
+        self, index: int, function: object, source_count: int, keywords: tuple[str, ...]
+    ) -> Model | None:
+        """Return the call that was added last as a model for others, None if each needs all checks.
+
+        Args:
+            index, function: of that call.
+            source_count, keywords: how many of its arguments are results, and the names of the last ones.
+        """
+        if self.retention.is_checkpointed or self.files.returned is not None or self.next.tolerated:
+            return None
+        if index != self.task_count() - 1 or self.recording.found is not None or not self.pending.tasks:
+            return None
+        task = self.pending.tasks[-1]
+        if task.kind != KIND_PYTHON or task.output_count != 1 or source_count >= MEMBERS_MIN:
+            return None
+        if self._workspace_written_by(task) is not None or self.signer is not None:
+            return None
+        calls = None if self.keys is None else self.keys.like_last(source_count, keywords)
+        if self.keys is not None and calls is None:
+            return None
+        return Model(task, source_count, function, self._state, calls)
+
+    def add_like(self, model: Model, name: str, arguments: Arguments) -> Future[Any]:
+        """Add a call of a model's form (`call_forms`) and return its future; raises as :meth:`add_call`."""
+        name = name if name.isascii() else checked_text(name, "the name")
+        if model.state is not self._state or model.function is not self.guard.last:
+            self._follow_state(model.function, model.state)
+        known, sources = model.task, arguments.sources
+        task = PendingTask(
+            KIND_PYTHON,
+            name,
+            known.function,
+            arguments.payload,
+            model.inputs_for(sources),
+            1,
+            known.options,
+            None,
+        )
+        key = BROUGHT if model.calls is None else model.calls.keys.of_similar(task, model.calls, arguments)
+        with self._lock:
+            future: Future[Any] = Future(self._owner, self._append(task, key=key))
+            self._table.register(future)
+        self.guard.add_inputs(future.index, [(source, 0) for source in sources])
+        if self.pending.is_full():
+            self.link.wake()
+            self._wait_for_room()
+        return future
 
     def _add_built(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None

@@ -75,7 +75,7 @@ def with_results(
     if not (named or unnamed):
         return call
     if id(call.function) not in known:
-        known[id(call.function)] = (call.function, _parameters(call.function))
+        known[id(call.function)] = (call.function, parameters_of(call.function))
     _, parameters = known[id(call.function)]
     own = {*range(len(call.args)), *map(parameters.place_of, call.kwargs)}
     edges = _by_place(named, call, parameters, own)
@@ -158,7 +158,7 @@ def _lines_to_write(call: Call, node: Hashable, by_order: dict[int, Edge], param
     )
 
 
-def _parameters(function: Callable[..., Any]) -> Parameters:
+def parameters_of(function: Callable[..., Any]) -> Parameters:
     """Return the parameters of a function; those inside a decorator, if that passes its arguments on."""
     if any(function is variadic for variadic in _VARIADIC):
         return Parameters([], [], has_args=True, has_kwargs=True)

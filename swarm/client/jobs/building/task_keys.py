@@ -17,7 +17,7 @@ import math
 import os
 from collections import Counter
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.specs.options import changed
 from swarm.client.specs.parts import Data, Inputs, PendingTask, Sources
@@ -30,7 +30,13 @@ from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.serialization.caching.stable_digests import AS_STORED, READABLE
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import imported
-from swarm.serialization.serialize import Reference, digest_by_name, split_folder, stable_digest
+from swarm.serialization.serialize import (
+    Reference,
+    digest_by_name,
+    split_folder,
+    stable_digest,
+    stable_fingerprints,
+)
 from swarm.serialization.stand_ins import Called
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
@@ -38,7 +44,9 @@ from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import KEYS_MAX, TaskOptions
 
 if TYPE_CHECKING:
+    from swarm.client.jobs.building.models import Arguments
     from swarm.serialization.caching.repeated_values import RepeatedValues
+    from swarm.serialization.caching.similar_digests import SimilarDigests
     from swarm.workspace.manifest import Manifest
 
 BROUGHT: Final = bytes(DIGEST_SIZE)
@@ -52,6 +60,29 @@ _OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE, PROGRAM_VARIABLE
 """Variables that describe where the script runs."""
 _OF_THE_RELEASE: Final = (PASSES_FILES_VARIABLE, AS_SUBMITTED_VARIABLE)
 """Variables that do not count for a graph of functions; the keys of stored graphs leave them out."""
+
+
+class _Call(NamedTuple):
+    """The digests of a call's function and of its arguments, what follows those, and its `parts`."""
+
+    of_function: bytes
+    digest: bytes
+    rest: tuple[object, ...]
+    names: list[str]
+
+
+class SimilarCalls(NamedTuple):
+    """What the keys of the tasks of one form have in common (`call_forms`)."""
+
+    keys: TaskKeys
+    call: _Call
+    digests: SimilarDigests
+    files: bytes
+
+    def gives_call(self, arguments: Arguments) -> bool:
+        """Return whether some arguments have the digest of those that the form was made from."""
+        labels = self.keys.labels_of(arguments.sources)
+        return self.digests.of(arguments.args, arguments.kwargs, labels) == self.call.digest
 
 
 @final
@@ -81,6 +112,8 @@ class TaskKeys:
         self._options: Final[dict[TaskOptions, bytes]] = {}
         self._last_options: tuple[TaskOptions | None, bytes] = (None, b"")
         self._files: tuple[object, bytes] = (None, b"")
+        self._last_call: _Call | None = None
+        self._last_files = b""
 
     @property
     def limited(self) -> set[int]:
@@ -109,9 +142,36 @@ class TaskKeys:
         of_function, names = self._functions[pickled.key]
         # Without a dictionary, most calls are only tuples of atoms, which are digested in one step.
         digest, others = self._digest((args, tuple(kwargs.items()) if is_called else kwargs, *more), repeated)
+        names = [*names, *others] if others else names
+        self._last_call = _Call(of_function, digest, more, names) if digest and is_called else None
         if digest:
-            self._names_by_call[of_function + digest] = [*names, *others] if others else names
+            self._names_by_call[of_function + digest] = names
         return of_function + digest if digest else b""
+
+    def like_last(self, count: int, keywords: tuple[str, ...]) -> SimilarCalls | None:
+        """Return what digests calls of the last task's form, None if that task has no stable digest.
+
+        That many of their arguments are results of tasks, and the last of those have these keywords.
+        """
+        from swarm.serialization.caching.similar_digests import SimilarDigests  # only large graphs need it
+
+        call = self._last_call
+        if call is None:
+            return None
+        fingerprints = stable_fingerprints(self._of_reference, self._is_graph)
+        return SimilarCalls(
+            self, call, SimilarDigests(fingerprints, count, keywords, call.rest), self._last_files
+        )
+
+    def of_similar(self, task: PendingTask, calls: SimilarCalls, arguments: Arguments) -> bytes:
+        """Return the key of the next task, which has the form of `calls`."""
+        labels = self.labels_of(arguments.sources)
+        call = calls.call.of_function + calls.digests.of(arguments.args, arguments.kwargs, labels)
+        return self._of_work(task, call, sorted(labels), calls.call.names, calls.files)
+
+    def labels_of(self, sources: list[int]) -> list[bytes]:
+        """Return what stands for the first outputs of some tasks in the keys of others."""
+        return [self._of_source((source, 0)) for source in sources]
 
     def _digest(self, value: object, repeated: RepeatedValues | None = None) -> tuple[bytes, list[str]]:
         """Return the digest of a value, and the names of its `parts`."""
@@ -142,6 +202,12 @@ class TaskKeys:
         if not call and function and self._of_modules:
             work = [work, self._of_modules]
         needs = sorted([self._of_source(source) for source in sources if isinstance(source, tuple)])
+        self._last_files = files
+        return self._of_work(task, work, needs, names, files)
+
+    def _of_work(
+        self, task: PendingTask, work: object, needs: list[bytes], names: list[str], files: bytes
+    ) -> bytes:
         demands: list[object] = [
             task.options.tags,
             task.options.validation and task.options.validation.quorum,

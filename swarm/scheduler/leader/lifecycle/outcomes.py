@@ -69,10 +69,18 @@ def take_success(
         dispatcher.planner.note_done(job, winner, 1.0 if worker is None else worker.speed, dispatcher.now)
         if winner.is_replaced:
             outdate_descendants(job, winner)
-        dispatcher.recall_ahead(job, winner, (*winner.holders, maker if winner is task else b""))
+        supplied = _supplied(job, task, completion) if winner is task and maker else []
+        dispatcher.recall_ahead(job, winner, [*winner.holders, *supplied])
         if not is_available(winner):
             doubtful.append(winner)
     return doubtful
+
+
+def _supplied(job: Job, task: Task, completion: Completion) -> list[NodeId]:
+    """Return the nodes whose followers get the outputs of a task's last attempt without another order."""
+    if task.targets is None or job.has_layers or completion.evidence:
+        return [completion.node]
+    return [completion.node, *[node for node, _ in task.targets]]
 
 
 def _is_made_anew(task: Task, completion: Completion) -> bool:
@@ -100,14 +108,11 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
-    if _had_other_inputs(job, task, completion, failure):
-        dispatcher.recall_ahead(job, task)
-        if was_running:
-            job.give_back(task, completion.attempt)
-        return
     note_trouble(job, task, completion.node, failure, dispatcher, now)
     is_unloadable = failure.kind == ERROR_FUNCTION and task.spec.options.is_process
-    if failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY) or is_unloadable or task.spec.options.pin:
+    if _had_other_inputs(job, task, completion, failure):
+        is_over = False
+    elif failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY) or is_unloadable or task.spec.options.pin:
         is_over = True
     elif failure.is_unmet_need() and _may_move_on(task, completion.node, failure, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]

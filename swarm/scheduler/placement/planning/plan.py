@@ -1,7 +1,8 @@
 """A schedule being followed: a queue of steps for each node, and the objects that they need there.
 
-Tasks stay at the leader until they can start, so a plan can be replaced at any time at no cost but the copies
-made for it. The order of a queue is kept as far as it matters: a step may pass earlier ones that cannot start
+Long tasks stay at the leader until they can start, and short ones until shortly before (`queues`). So a plan
+can be replaced at any time at no cost but the copies made for it.
+The order of a queue is kept as far as it matters: a step may pass earlier ones that cannot start
 yet (backfilling).
 """
 
@@ -15,6 +16,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE
+from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, is_usable
 from swarm.scheduler.placement.planning.list_scheduling import Schedule
 from swarm.scheduler.placement.planning.survey import Survey
@@ -109,8 +111,11 @@ class Plan:
         error_s: the most by which anything has been off.
     """
 
-    def __init__(self, job: Job, survey: Survey, schedule: Schedule, now: float) -> None:
+    def __init__(
+        self, job: Job, survey: Survey, schedule: Schedule, forwarding: Forwarding, now: float
+    ) -> None:
         self.job: Final = job
+        self._forwarding: Final = forwarding
         lanes = [Lane(worker) for worker in survey.workers]
         self.lanes: Final = lanes
         self.lane_of: Final[dict[NodeId, Lane]] = {lane.worker.node: lane for lane in lanes}
@@ -137,13 +142,13 @@ class Plan:
                 end_s - start_s,
                 work.rank_s,
             )
-            self._add(step)
+            self._add(step, now)
         for lane in lanes:
             lane.steps.sort(key=_start)
         for index in survey.taken:
             self.hold(self.steps[index])
 
-    def _add(self, step: Step) -> None:
+    def _add(self, step: Step, now: float) -> None:
         task = step.task
         step.lane.steps.append(step)
         step.lane.work_s += step.run_s * step.width
@@ -156,17 +161,23 @@ class Plan:
             if source.state != DONE:
                 self._needs.setdefault(source.index, []).append(Need(step, source, name))
             elif self.has_data:
-                self._want(Need(step, source, name))
+                self._want(Need(step, source, name), now)
 
-    def _want(self, need: Need) -> None:
-        """Take that an input is made; it is to be fetched if it is large."""
+    def _want(self, need: Need, now: float) -> None:
+        """Take that an input is made; it is to be fetched if it is large, and will not be forwarded."""
         outputs, step = need.source.outputs, need.step
         need.size_bytes = 0 if outputs is None or need.name[2] >= len(outputs) else outputs[need.name[2]].size
-        if need.size_bytes >= LARGE_BYTES and need.is_lacking():
+        if need.size_bytes >= LARGE_BYTES and need.is_lacking() and not self._is_forwarded(need, now):
             self._count += 1
             step.needs.append(need)
             heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
             self.fetching[step.lane.worker.node] = step.lane
+
+    def _is_forwarded(self, need: Need, now: float) -> bool:
+        worker = need.step.lane.worker
+        if not self._forwarding.suits(self.job, need.step.task, worker):
+            return False
+        return self._forwarding.sender_of(need.source, need.name[2], worker, now) is not None
 
     def hold(self, step: Step) -> None:
         """Take that the task of a step is READY, and was taken out of its heap."""
@@ -217,7 +228,7 @@ class Plan:
         for need in self._needs.pop(task.index, ()):
             if need.step.is_open:
                 need.step.lane.has_news = True
-                self._want(need)
+                self._want(need, now)
 
     def note_lateness(self, now: float) -> None:
         """Take how long the steps have waited beyond their starts."""

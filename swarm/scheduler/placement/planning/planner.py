@@ -23,6 +23,7 @@ from swarm.scheduler.placement.decisions import (
     WHY_INPUTS_THERE,
     WHY_PLANNED,
 )
+from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.planning.fetching import Fetcher
 from swarm.scheduler.placement.planning.following import Follower
@@ -104,8 +105,11 @@ class Course:
 class Planner:
     """See the module's text. A pass is `begin`, `prepare` and `next_task` for each job's turn, `finish`."""
 
-    def __init__(self, config: SchedulerConfig, estimates: Estimates, links: Links) -> None:
+    def __init__(
+        self, config: SchedulerConfig, estimates: Estimates, links: Links, forwarding: Forwarding
+    ) -> None:
         self._config: Final = config
+        self._forwarding: Final = forwarding
         self._estimates: Final = estimates
         self.transfers: Final = Transfers(links)
         self.fetcher: Final = Fetcher(self.transfers)
@@ -180,6 +184,11 @@ class Planner:
         if course is None or course.job is not job:
             course = self.courses[job.job] = Course(job, self._estimates, now)
         return course
+
+    def plans(self) -> list[Plan]:
+        """Return the plans of the jobs that may run."""
+        plans = [course.plan for course in self._planned.values()]
+        return [plan for plan in plans if plan is not None and not plan.job.pause.is_suspended]
 
     def holds(self, course: Course, task: Task, now: float) -> bool:
         """Return whether the plan takes a READY task that has come out of its heap."""
@@ -364,7 +373,7 @@ class Planner:
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
         if course.job.counters.work > WHOLE_MAX:
             allowed = min(allowed, LARGE_JOB_SCHEDULES * course.effort)
-        course.plan = Plan(course.job, survey, course.search.run(model, allowed), now)
+        course.plan = Plan(course.job, survey, course.search.run(model, allowed), self._forwarding, now)
         model.discard()
         course.credit = max(0.0, course.credit - course.search.effort)
         self._planned[course.job.job] = course

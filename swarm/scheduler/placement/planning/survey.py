@@ -110,7 +110,12 @@ class Survey:
         host.reluctance, host.loss_rate = worker.reluctance, worker.loss_rate
         self.model.hosts.append(host)
         self.hosts[worker.node] = host
+        queued_s, power = 0.0, worker.speed * max(worker.slots, 1.0)
         for key, given in worker.given.items():
+            if key[0] == self._job.job and given.is_queued:
+                queued_s += self._forecast.duration_s(self._job.tasks[key[1]]) / power
+                self._note_end(self._job.tasks[key[1]], queued_s)
+                continue
             if len(host.busy) > 4 * worker.slots:
                 break  # a queue of short tasks
             ran_s = self._now - given.since
@@ -123,6 +128,8 @@ class Survey:
                     left_s = max(ENDLESS * ran_s, ENDLESS_S)
             if given.options.cpus and key not in worker.beside and host.slots:
                 host.busy.append((left_s, width_of(given.options, worker)))
+        if queued_s and host.slots:
+            host.busy.append((queued_s, host.slots))
 
     def _add_starts(self, environment: int) -> None:
         """Count the cold nodes as busy for as long as the same start took on the warm ones."""
@@ -143,10 +150,13 @@ class Survey:
             left_s = max(left_s, ran_s)
         elif left_s <= 0:
             left_s = OVERRUN * ran_s
+        self._note_end(task, left_s)
+        return left_s
+
+    def _note_end(self, task: Task, left_s: float) -> None:
         if task.index not in self.ends_s:
             self._meet_dependents(task)
         self.ends_s[task.index] = left_s
-        return left_s
 
     def _add_flights(self) -> None:
         now = self._now
@@ -280,6 +290,9 @@ class Survey:
             item = Item(size_bytes, origin, self.ends_s.get(index, 0.0), uses)
             if source.state == DONE:
                 self._add_copies(item, source, output)
+            for node, forwarded in source.targets or {}:
+                if forwarded == output and node in self.hosts:
+                    item.copies.setdefault(self.hosts[node].number, self.ends_s.get(index, 0.0))
         item.is_shared = len(source.dependents) > 1
         self._items[_key(index, output)] = item
         self.model.items.append(item)
