@@ -4,6 +4,7 @@ import pytest
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import simple_cluster
+from sims.soak import run_seeds
 from swarm.wire.job_part import JobPart
 from tests.costs.nodes import Counting
 
@@ -73,3 +74,9 @@ def test_a_reader_whose_value_does_not_come_is_given_back_and_fetches_it():
     totals, _ = finish(cluster, client)
     assert totals["returned"] > 0
     assert totals["fetches"] > 10
+
+
+@pytest.mark.parametrize("seed", [199, 273])
+def test_a_second_job_beside_deep_queues_is_not_given_and_taken_back_without_end(seed):
+    (verdict,) = run_seeds("queues", [seed])
+    assert not verdict.checker, verdict.text

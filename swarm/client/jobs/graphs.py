@@ -300,7 +300,8 @@ def _works_of(graph: networkx.DiGraph[Any]) -> Iterator[dict[Call | Program, Has
     Inside, their futures are those of the graph; afterwards they are what they were.
     """
     found: dict[Call | Program, list[Hashable]] = {}
-    for key, work in graph.nodes(data="task"):
+    for key, attributes in graph.nodes(data=True):
+        work = attributes.get("task")
         if isinstance(work, (Call, Program)):
             found.setdefault(work, []).append(key)
     before = [(known, known.future) for known in found]

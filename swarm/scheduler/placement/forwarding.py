@@ -29,7 +29,7 @@ FAST_BYTES_S: Final = 25e6
 """Large values are fetched until their link has shown this rate."""
 COPY_MAX_S: Final = 0.1
 RUN_MAX_S: Final = 0.1
-"""The inputs of a longer task are fetched while the task before it runs."""
+"""The large inputs of a longer task are fetched while the task before it runs."""
 WAIT_MAX_S: Final = 0.75
 """A value is waited for only on a node with less work for each slot; half the patience of its reader."""
 INPUTS_MAX: Final = 64
@@ -58,8 +58,11 @@ class Forwarding:
             return False
         if job.has_layers or job.meta.has_commands or job.counters.unsure or job.classes.has_validation:
             return False
-        is_short = self._estimates.task_s(task) <= RUN_MAX_S * worker.speed
-        return is_short and self._estimates.is_measured(task) and _takes_part(worker)
+        return _takes_part(worker)
+
+    def is_short(self, task: Task, worker: Worker) -> bool:
+        """Return whether a task may be queued ahead, with even its large inputs forwarded."""
+        return self._estimates.is_measured(task) and self._estimates.task_s(task) <= RUN_MAX_S * worker.speed
 
     def sender_of(self, source: Task, output: int, target: Worker, now: float) -> Worker | None:
         """Return the node that can forward an output to another one, which lacks it; None for none."""
@@ -89,14 +92,14 @@ class Forwarding:
 
         Its task must be one that it `suits`.
         """
-        copy_s = 0.0
+        copy_s, is_short = 0.0, self.is_short(job.tasks[order.task], target)
         for position, ref in enumerate(order.inputs):
             is_here = ref.data is not None or (ref.digest is not None and target.node in ref.holders)
             if is_here or (ref.digest is not None and not ref.holders):
                 continue
             source = job.tasks[ref.task]
             sender = self.sender_of(source, ref.output, target, now)
-            if sender is None or sender is target:
+            if sender is None or sender is target or (ref.size >= LARGE_BYTES and not is_short):
                 continue
             order.inputs[position] = InputRef(ref.task, ref.output, None, 0, 0, None, [sender.node])
             if _note_target(source, ref.output, target.node, now):

@@ -83,7 +83,7 @@ class Pieces:
         self._estimates: Final = estimates
         self._window_s: Final = window_s
         self._slots = 0.0
-        self._contended_until = self._queued_until = -math.inf
+        self._contended_until = self._queued_at = -math.inf
         self._pauses_s: Final[dict[NodeId, float]] = {}
         self.is_on = False
 
@@ -121,7 +121,7 @@ class Pieces:
     def note_chosen(self, worker: Worker, job: Job, task: Task, extra_s: float, now: float) -> None:
         """Note the node for a task. Only a node with a task queued for each slot may delay reports."""
         if extra_s:
-            self._queued_until = now + DRAIN_S
+            self._queued_at = now
         is_delayed = extra_s > self._window_s or (job.meta.has_commands and self._has_plenty(job, task))
         if is_delayed and worker.cpus >= 2 * worker.slots:
             run_s = self._estimates.task_s(task) / worker.speed
@@ -129,16 +129,21 @@ class Pieces:
 
     def note_queued(self, worker: Worker, pause_s: float, now: float) -> None:
         """Note that a node has got a deep queue, and may gather its reports for so long."""
-        self._queued_until = now + DRAIN_S
+        self._queued_at = now
         self._pauses_s[worker.node] = pause_s
 
     def take_report_pause_s(self, node: NodeId) -> float:
         """Return the pause between reports that goes with a node's next assignments, 0 for the usual one."""
         return to_ms(self._pauses_s.pop(node)) if node in self._pauses_s else 0.0
 
-    def is_in_the_way(self, now: float) -> bool:
-        """Return whether jobs compete while nodes may still have deep queues."""
-        return now < self._queued_until and now < self._contended_until
+    def in_the_way_s(self, worker: Worker, now: float) -> float:
+        """Return the work that a node has left of a deep queue while jobs compete.
+
+        What it was given since does not count, or it would be taken back and given again without end.
+        """
+        if now >= min(self._queued_at + DRAIN_S, self._contended_until):
+            return 0.0
+        return math.fsum([given.run_s for given in worker.given.values() if given.since <= self._queued_at])
 
     # Connected tasks
 

@@ -238,9 +238,7 @@ class Shares:
             self._hold(share, cores, True)
             if not site.is_brisk and given.run_s <= self._config.window_s:
                 site.is_brisk = self._is_short(share.job.tasks[key[1]], worker)
-        is_deep = (
-            self.pieces.is_in_the_way(now) and worker.backlog_s > DEEP * self._config.window_s * worker.cores
-        )
+        is_deep = self.pieces.in_the_way_s(worker, now) > DEEP * self._config.window_s * worker.cores
         site.is_brisk = site.is_brisk and not worker.is_stuck and not is_deep
         return site
 

@@ -31,7 +31,7 @@ def files_in(store):
 
 async def until(condition):
     with trio.fail_after(30):
-        while not condition():
+        while not condition():  # noqa: ASYNC110 - the server tells only its list
             await trio.sleep(0.01)
 
 

@@ -174,8 +174,8 @@ class Plan:
             self.fetching[step.lane.worker.node] = step.lane
 
     def _is_forwarded(self, need: Need, now: float) -> bool:
-        worker = need.step.lane.worker
-        if not self._forwarding.suits(self.job, need.step.task, worker):
+        task, worker = need.step.task, need.step.lane.worker
+        if not (self._forwarding.is_short(task, worker) and self._forwarding.suits(self.job, task, worker)):
             return False
         return self._forwarding.sender_of(need.source, need.name[2], worker, now) is not None
 

@@ -43,7 +43,9 @@ class Queues:
             return None
         task = lane.steps[0].task
         options = task.spec.options
-        if task.state > READY or options.cpus > 1 or not self._forwarding.suits(job, task, worker):
+        if task.state > READY or options.cpus > 1 or not self._forwarding.is_short(task, worker):
+            return None
+        if not self._forwarding.suits(job, task, worker):
             return None
         if task.index in job.early or not can_be_planned(job, task, now) or worker.why_unfit(options):
             return None
