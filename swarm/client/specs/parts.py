@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from swarm.client.specs.groups import Members
 from swarm.client.specs.source_files import PackedFiles, SourceFile
@@ -112,6 +112,15 @@ class Data(Reference):
         """Return the payload of its task, which has the bytes if they are few."""
         inline = self.read() if self.size <= INLINE_SIZE_MAX else None
         return data_payload(Output(self.key[:-1], self.size, self.encoding, inline))
+
+
+class Arguments(NamedTuple):
+    """Those of one call: all as they are pickled, the constant ones, and the tasks that give the others."""
+
+    payload: bytes
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    sources: list[int]
 
 
 class Sources(Protocol):

@@ -34,8 +34,7 @@ from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 
-FACTS_FLUSH_S: Final = 0.25
-PASSING_S: Final = 0.1
+FACTS_FLUSH_S: Final = 0.1
 OWN_FLUSH_S: Final = 0.01
 """Pauses between what keepers are sent: in general, and when it has completions of the leader's own node."""
 SEND_PAUSE_S: Final = 0.25
@@ -162,7 +161,7 @@ class Custody(Part):
         job = self.term.jobs.get(job_id)
         if job is None or completion.task not in job.tasks or job.tasks.is_kept(completion.task):
             return False
-        return completion.outputs is not None and completion.duration_s < PASSING_S
+        return completion.outputs is not None and completion.duration_s < FACTS_FLUSH_S
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""

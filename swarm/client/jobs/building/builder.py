@@ -27,7 +27,7 @@ from swarm.client.jobs.building.data_tasks import DataTasks
 from swarm.client.jobs.building.graph_nodes import GraphNodes
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.building.mesh_link import MeshLink
-from swarm.client.jobs.building.models import Arguments, Model
+from swarm.client.jobs.building.models import Model
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.building.next_tasks import Extension, NextTasks
 from swarm.client.jobs.building.pending import PendingTasks
@@ -43,6 +43,7 @@ from swarm.client.specs.options import changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     TASK_WEIGHT,
     UNBOUNDED,
+    Arguments,
     Data,
     Inputs,
     Part,

@@ -12,8 +12,9 @@ from collections.abc import Hashable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.jobs.building.edge_arguments import Parameters, parameters_of
-from swarm.client.jobs.building.models import Arguments, Model
+from swarm.client.jobs.building.models import Model
 from swarm.client.jobs.futures import Future
+from swarm.client.specs.parts import Arguments
 from swarm.client.specs.tasks import Call, ResultOf
 from swarm.serialization.serialize import dump_call, dump_plain_call
 

@@ -2,22 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from swarm.client.specs.parts import PendingTask
+from swarm.client.specs.parts import Arguments, PendingTask
 
 if TYPE_CHECKING:
     from swarm.client.jobs.building.task_keys import SimilarCalls
     from swarm.client.specs.pickling.capture import Captured
-
-
-class Arguments(NamedTuple):
-    """Those of one call: all as they are pickled, the constant ones, and the tasks that give the others."""
-
-    payload: bytes
-    args: tuple[Any, ...]
-    kwargs: dict[str, Any]
-    sources: list[int]
 
 
 class Model(NamedTuple):

@@ -20,7 +20,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.specs.options import changed
-from swarm.client.specs.parts import Data, Inputs, PendingTask, Sources
+from swarm.client.specs.parts import Arguments, Data, Inputs, PendingTask, Sources
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
@@ -44,7 +44,6 @@ from swarm.wire.fan_outs import TEMPLATE_TAG
 from swarm.wire.job_part import KEYS_MAX, TaskOptions
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.building.models import Arguments
     from swarm.serialization.caching.repeated_values import RepeatedValues
     from swarm.serialization.caching.similar_digests import SimilarDigests
     from swarm.workspace.manifest import Manifest
