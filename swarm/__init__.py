@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.progress_reporting import progress
     from swarm.exec.runtime.staging import stage
     from swarm.exec.runtime.this_task import this_task
+    from swarm.state.declarations import per_worker
 
 sys.meta_path.insert(0, AliasFinder())  # first, or the modules of a moved package would be loaded twice
 
@@ -58,6 +59,7 @@ __all__ = [
     "executor",
     "gather",
     "local",
+    "per_worker",
     "program",
     "progress",
     "remote",
@@ -86,6 +88,7 @@ _HOMES = {
     "executor": "swarm.client.specs.external_calls",
     "gather": "swarm.client.jobs.futures",
     "local": "swarm.client.local",
+    "per_worker": "swarm.state.declarations",
     "program": "swarm.client.tasks",
     "progress": "swarm.exec.runtime.progress_reporting",
     "remote": "swarm.client.remote",

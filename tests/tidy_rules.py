@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-ROOT_NAMES_MAX = 26
+ROOT_NAMES_MAX = 27
 
 BANNED_NAMES = frozenset(["util", "utils", "helper", "helpers", "common", "manager", "managers", "misc"])
 UNFINISHED = re.compile(r"\b(" + "|".join(["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"]) + r")\b")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import time
 from collections.abc import Awaitable, Callable, Hashable, Mapping
 from numbers import Real
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
@@ -24,6 +25,7 @@ from swarm.wire.job_part import ALLOWS_FAILURE
 
 if TYPE_CHECKING:
     from swarm.client.connection.engine import Engine
+    from swarm.client.graph_runs import GraphRun
     from swarm.client.jobs.job import ClientJob
 
 
@@ -64,14 +66,10 @@ def node_first(method: Callable[..., T]) -> Callable[..., T]:
 
 @final
 class GraphJob:
-    """A graph that was submitted.
-
-    Attributes:
-        id: the short form of the job's id, as `swarm jobs` shows it.
-    """
+    """A graph that was submitted."""
 
     def __init__(self, mesh: Connected, job: ClientJob, kept: Mapping[Hashable, Future[Any]]) -> None:
-        self.id: Final = short(job.job)
+        self.run: Final[GraphRun] = job.graph_run
         self.job: Final = job
         self._futures: Final = dict(kept)
         self.mesh = mesh
@@ -81,15 +79,23 @@ class GraphJob:
             cells().on_interrupt.append(self._cancel_for_cell)
 
     @property
+    def id(self) -> str:
+        """The short form of the job's id, as `swarm jobs` shows it."""
+        return short(self.run.shown_job or self.job.job)
+
+    @property
     def futures(self) -> dict[Hashable, Future[Any]]:
         """Of the sinks and the kept nodes, by node. One is done when its task's files are saved."""
         if self.job.files is not None:
             self.job.files.save_early()
+        self.run.go_on_unasked()
         return self._futures
 
     @property
     def state(self) -> str:
         """Where the job stands: waiting, running, done, failed or cancelled, as the mesh told last."""
+        if self.run.is_due():  # the program may be polling it
+            self.run.go_on_unasked()
         return self.job.state
 
     def wait(self, timeout: float | None = None) -> str:
@@ -98,16 +104,23 @@ class GraphJob:
         Raises:
             TimeoutError: it has not ended in time; it goes on.
         """
-        with Progress(list(self._futures.values()), self.job):
-            try:
-                if not self.job.is_finished():  # so that results can be read after the mesh has closed
+        began_s = time.monotonic()
+        try:
+            if not self._may_go_on():  # so that results can be read after the mesh has closed
+                with Progress(list(self._futures.values()), self.job):
                     step_aside()
-                    self.mesh.run_trio(lambda: self.mesh.engine.wait_finished(self.job), timeout)
-            except TimeoutError:
-                raise TimeoutError(f"not done after {timeout} s: {self.job.reason_text()}") from None
+                    self.mesh.run_trio(lambda: self.mesh.engine.wait_until(self._may_go_on), timeout)
+            if not self.job.is_finished():
+                self.run.go_on(None if timeout is None else timeout - (time.monotonic() - began_s))
+        except TimeoutError:
+            raise TimeoutError(f"not done after {timeout} s: {self.job.reason_text()}") from None
+        self.run.catch_up()
         if self.job.state == "failed" and ALLOWS_FAILURE in self.job.meta:  # the program may never ask
             say_once(f"job {self.id} failed: {self.job.reason}")
         return self.job.state
+
+    def _may_go_on(self) -> bool:
+        return self.job.is_finished() or self.run.is_due()
 
     def results(
         self, timeout: float | None = None, *, return_exceptions: bool = False
@@ -183,7 +196,9 @@ class GraphJob:
     def cancel(self) -> None:
         """Cancel the job: running tasks are killed, no others start."""
         self._is_told = True
-        if self.job.builder.is_found():
+        if self.run.is_left_to_script():
+            self.run.cancel()
+        elif self.job.builder.is_found():
             self.mesh.run_trio(self._abandon)
         elif not is_left_to_next_attempt(self.job):
             with contextlib.suppress(TimeoutError):  # a cancel that overtakes its job is refused
@@ -205,7 +220,7 @@ class GraphJob:
     def _repr_html_(self) -> str | None:
         from swarm.client.views.displays import job_html
 
-        return job_html(self.job.job, self.mesh.call)
+        return job_html(self.job.job, self.mesh.call) if self.run.watch is not None else None
 
     def _value(self, future: Future[Any]) -> Any:
         names = self.job.builder.names.outputs_of(future.task)
@@ -214,6 +229,8 @@ class GraphJob:
         return _combined(names, [future[name].result() for name in names])
 
     def _unkept_value(self, node: Hashable) -> Any:
+        if self.run.has_run_here():
+            return self._value_in_script(node)
         builder = self.job.builder
         task = builder.graph.nodes[node]
         names = builder.names.outputs_of(task)
@@ -233,7 +250,19 @@ class GraphJob:
         if failures:
             self._is_told = True
             raise fresh(next(iter(failures.values())))
-        raise GraphError(f"the result of {node!r} is not stored; use run_graph(..., keep=[{node!r}])")
+        raise _not_stored(node)
+
+    def _value_in_script(self, node: Hashable) -> Any:
+        was_told, self._is_told = self._is_told, True
+        if (found := self.run.unkept(node)) is None:
+            raise fresh(next(iter(self.job.failures.values()), _not_stored(node)))
+        self._is_told = was_told
+        names, values = found
+        return values[0] if len(values) == 1 else _combined(names, values)
+
+
+def _not_stored(node: Hashable) -> GraphError:
+    return GraphError(f"the result of {node!r} is not stored; use run_graph(..., keep=[{node!r}])")
 
 
 def _combined(names: tuple[str, ...], values: list[Any]) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -38,6 +39,11 @@ class LocalMesh(Mesh):
         self.use_workspace(workspace, environment)
         self.shows_output = is_shown(output, bool(process_box))
         self.nodes_started: Final = nodes
+        self._variables_of_nodes: Final = os.environ.copy()
+
+    def _new_variables(self) -> dict[str, str]:
+        """Return the environment variables that the program has set since the nodes started."""
+        return dict(sorted(os.environ.items() - self._variables_of_nodes.items()))
 
     def close(self, cancel: bool = False) -> None:
         """As :meth:`Mesh.close`, then stop the nodes."""

@@ -9,6 +9,7 @@ import concurrent.futures
 import contextlib
 import functools
 import math
+import operator
 import os
 import sys
 import threading
@@ -23,7 +24,7 @@ from collections.abc import (
     Mapping,
 )
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar, cast, overload
 
 import trio
 
@@ -37,17 +38,18 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
+from swarm.client.graph_requests import Calls, GraphRequest, read_request
+from swarm.client.in_script.mesh_rounds import MeshRounds
 from swarm.client.inference.following import Following
 from swarm.client.inference.settings import Settings
 from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
-from swarm.client.jobs.building.expressions import graph_of_calls, roots_of
 from swarm.client.jobs.building.nested_tasks import asks_for_reuse
 from swarm.client.jobs.collector import without_collector
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
-from swarm.client.jobs.graph_plans import GraphPlan, aliases_of, nodes_named, read_graph
-from swarm.client.jobs.graphs import add_graph, new_job, refuse_failing_whole
+from swarm.client.jobs.graph_plans import GraphPlan
+from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.maps.window import Window, in_flight_for
 from swarm.client.jobs.open_job import OpenJob
@@ -61,6 +63,7 @@ from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
+from swarm.client.reuse.forcing import forced_nodes
 from swarm.client.session_folder import INHERIT, SessionFolder, WorkspaceOption
 from swarm.client.session_jobs import CLOSED, SessionJobs
 from swarm.client.specs.pickling.snapshots import running_in
@@ -70,19 +73,28 @@ from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
+from swarm.client.state.graph_watch import GraphWatch
+from swarm.client.state.job_rules import JobRules
 from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some
-from swarm.core.errors import ConfigError, ConnectionLost, GraphError, LocalProtocolError, SwarmError
+from swarm.core.errors import (
+    ConfigError,
+    ConnectionLost,
+    GraphError,
+    LocalProtocolError,
+    SerializationError,
+    SwarmError,
+)
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
-from swarm.exec.ipc.variables import RECORDS_VARIABLE
+from swarm.exec.ipc.variables import IN_PROCESS_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
-from swarm.wire.job_part import ALLOWS_FAILURE, ALONE
+from swarm.wire.job_part import ALONE
 from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
@@ -102,8 +114,19 @@ open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
 
 
-class _Calls(list[Call | Program]):
-    """An expression that comes from `submit` or `map`; see `FutureSource.is_of_calls`."""
+class _Submission(NamedTuple):
+    """The arguments of `Mesh.run_graph` that concern the mesh."""
+
+    priority: int
+    id: str | None
+    reuse: bool
+    dry_run: bool
+    detach: bool
+    is_of_calls: bool
+
+    def is_judged(self) -> bool:
+        """Return that of its `Sharing`."""
+        return not (self.detach or self.id is not None or self.is_of_calls)
 
 
 class Mesh:
@@ -299,7 +322,7 @@ class Mesh:
         if not tasks:
             return []
         is_asked = tasks[0].options.reuse_s > 0  # else only some tasks in their arguments ask
-        run = self.run_graph(_Calls(tasks), on_error="continue", reuse=is_asked)
+        run = self.run_graph(Calls(tasks), on_error="continue", reuse=is_asked)
         self._jobs.of_calls.add(run.job)
         return [run.futures[run.job.builder.graph.aliases[task][0]] for task in tasks]
 
@@ -355,6 +378,7 @@ class Mesh:
         rerun: Iterable[Hashable] = (),
         dry_run: bool = False,
         detach: bool = False,
+        in_process: bool = False,
         **defaults: Any,
     ) -> GraphJob:
         """Submit a graph as a job of its own and return it. Closing the mesh waits for it.
@@ -379,75 +403,150 @@ class Mesh:
             dry_run: print what would run with `reuse`, and why. The job is not submitted, and has no results.
             detach: it goes on without this program, and closing waits only until the mesh has it. Like one
                 with an `id`, it cannot fetch files later. `swarm results` saves its files.
+            in_process: run all tasks in this process, one after another, before this returns.
             defaults: options (cpus, memory, retries, …) of nodes that do not say theirs.
 
         Raises:
             GraphError: a cycle, an unknown dependency or too many tasks; the nodes are named and nothing
                 is submitted.
             ConfigError: a faulty option, or an id that is no word.
-            SerializationError: something in it cannot travel.
+            SerializationError: something in it cannot travel, and it is detached or has an id.
         """
-        is_of_calls = isinstance(graph, _Calls)
-        if roots := roots_of(graph):
-            graph = graph_of_calls(roots, is_of_calls)
-        self._follow_folder()
-        is_alone = detach or id is not None
-        if is_alone:
-            self._prepare_to_leave(detach)
-        more = {ALONE: True} if is_alone else caller()
-        job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
-        job.is_detached = is_alone
-        job.is_graph = True
-        job.is_of_calls = is_of_calls
-        job.builder.graph.aliases = aliases_of(graph)
-        keep = [*nodes_named(roots if targets is None else targets, graph), *nodes_named(keep, graph)]
-        chosen = {} if targets is None else dict.fromkeys(keep)
-        if targets is not None and not chosen:
-            raise GraphError("targets is empty; name a task, or leave it out to run the whole graph")
-        job.builder.setup.is_named = id is not None
-        self.following.may_leave = True
         if reuse is None:
             reuse = id is None and self._folder.project.reuse
-        if isinstance(reuse, str):
-            defaults["reuse"] = reuse
-        reusing = self._begin_graph(job, bool(reuse), nodes_named(rerun, graph), dry_run)
+        options = {**self.task_defaults, **defaults, **({"reuse": reuse} if isinstance(reuse, str) else {})}
+        how = _Submission(priority, id, bool(reuse), dry_run, detach, isinstance(graph, Calls))
         try:
-            with without_collector(), reusing.pickling if reusing else _pickling_of(job):
-                kept = self._add_graph(
-                    job, read_graph(graph, chosen), keep, {**self.task_defaults, **defaults}
-                )
-            if ALLOWS_FAILURE in job.meta:
-                refuse_failing_whole(on_error)
+            request = read_request(
+                graph, name, keep, targets, on_error, options, in_process or how.is_judged(), rerun
+            )
+            if in_process and not dry_run:
+                from swarm.client.in_script.process_mesh import run_in_process  # few programs ask for it
+
+                return self._jobs.take_graph(run_in_process(self, request), False, [])
+            request.run.nodes = MeshRounds(
+                self, request.run, functools.partial(self._start_round, request, how)
+            )
+            may_stay = how.is_judged() and not dry_run
+            if not (may_stay and request.run.is_known_to_need_script()):
+                with contextlib.suppress(*[SerializationError] * may_stay):
+                    return self._submit_graph(request, how)
+            return self._begin_in_script(request, how)
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
             error.__traceback__ = None
             raise
+
+    def _submit_graph(self, request: GraphRequest, how: _Submission) -> GraphJob:
+        """Submit a whole graph as one job."""
+        run, plan = request.run, request.run.sharing.submitted_plan
+        rules = run.rules(is_checked=not how.is_of_calls)
+        job, kept, reusing = self._built_graph(request, how, plan, rules)
+        job.watch = watch = GraphWatch(job, rules, plan.graph)
+        run.open(job, kept, watch)
+        if not self._loop.has_thread:
+            run.go_on_unasked()
         origins = cast("list[str]", job.meta.get("origins", []))  # a job with an id does not keep them
-        job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
-        if id is not None:
-            name_work(job, id, keep)
+        if how.id is not None:
+            name_work(job, how.id, request.keep)
             with self._naming:
                 if job.job not in self._once:
                     self.start_job(job)
                     self._once[job.job] = GraphJob(self, job, kept)
-            return self._jobs.take_graph(self._once[job.job], detach, origins)
+            return self._jobs.take_graph(self._once[job.job], how.detach, origins)
         if reusing is not None:
             reusing.prepare([future.index for future in kept.values() if not future.done()])
-        if dry_run:
+        if how.dry_run:
             job.fail(GraphError("a dry run has no results; leave out dry_run=True"))
             return GraphJob(self, job, kept)
         self._jobs.start_graph(job)
-        return self._jobs.take_graph(GraphJob(self, job, kept), detach, origins)
+        return self._jobs.take_graph(GraphJob(self, job, kept), how.detach, origins)
+
+    def _begin_in_script(self, request: GraphRequest, how: _Submission) -> GraphJob:
+        """Run a graph of which some tasks are known to need this process."""
+        from swarm.client.in_script.script_jobs import fill_job  # most graphs never need it
+
+        job = new_job(self, request.name, is_session=False, on_error=request.on_error, priority=how.priority)
+        job.builder.graph.aliases = request.aliases
+        graph = GraphJob(self, job, fill_job(job, request.run, request.keep))
+        self._jobs.take_graph(graph, False, [])
+        if self._loop.has_thread:
+            request.run.go_on(None)
+        else:
+            request.run.go_on_unasked()
+        return graph
+
+    def _start_round(
+        self, request: GraphRequest, how: _Submission, plan: GraphPlan, keep: list[Any], rules: JobRules
+    ) -> GraphWatch:
+        """Submit some units of a graph as a job."""
+        names = {task.key: task.name() for task in request.run.sharing.plan.tasks}
+        forced = set(forced_nodes(request.forced, names)) if request.forced else set()
+        units: list[Any] = list(plan.graph)
+        part = request._replace(
+            on_error=str(request.run.job.meta["on_error"]),
+            keep=keep,
+            forced=[unit for unit in units if unit.node.key in forced],
+            defaults={},
+            aliases={},
+        )
+        how = how._replace(id=None, detach=False, reuse=how.reuse or bool(request.forced))
+        job, kept, reusing = self._built_graph(part, how, plan, rules)
+        job.watch = watch = GraphWatch(
+            job, rules, plan.graph, operator.attrgetter("node.key"), is_driven=True
+        )
+        if reusing is not None:
+            reusing.prepare([future.index for future in kept.values()])
+        self._jobs.start_graph(job)
+        return watch
+
+    def _built_graph(
+        self, request: GraphRequest, how: _Submission, plan: GraphPlan, rules: JobRules
+    ) -> tuple[ClientJob, dict[Hashable, Future[Any]], GraphReuse | None]:
+        """Return a job with the tasks of a plan, the futures that it keeps, and what it can reuse."""
+        self._follow_folder()
+        is_alone = how.detach or how.id is not None
+        if is_alone:
+            self._prepare_to_leave(how.detach)
+        more = {ALONE: True} if is_alone else caller()
+        job = new_job(
+            self, request.name, is_session=False, on_error=request.on_error, priority=how.priority, more=more
+        )
+        job.is_detached = is_alone
+        job.is_graph = True
+        job.is_of_calls = how.is_of_calls
+        job.builder.graph.aliases = request.aliases
+        job.builder.setup.is_named = how.id is not None
+        if variables := self._new_variables():
+            from swarm.client.specs.environments import with_variables  # few programs set one
+
+            setup = job.builder.setup
+            setup.use_environment(with_variables(setup.environment, variables, job))
+        self.following.may_leave = True
+        reusing = self._begin_graph(job, how.reuse, request.forced, how.dry_run)
+        with without_collector(), reusing.pickling if reusing else _pickling_of(job):
+            kept = self._add_graph(job, plan, request.keep, request.defaults, rules)
+        job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
+        return job, kept, reusing
+
+    def _new_variables(self) -> dict[str, str]:
+        """Return the environment variables that a graph gets besides those of `shell_settings`."""
+        return {}
 
     def _add_graph(
-        self, job: ClientJob, plan: GraphPlan, keep: list[Hashable], defaults: dict[str, Any]
+        self,
+        job: ClientJob,
+        plan: GraphPlan,
+        keep: list[Hashable],
+        defaults: Mapping[str, Any],
+        rules: JobRules,
     ) -> dict[Hashable, Future[Any]]:
         if not self.environment:
-            return add_graph(job, plan, keep, defaults)
+            return add_graph(job, plan, keep, defaults, None, rules)
         from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
 
         if not job.builder.setup.is_named and any(task.fans_out() for task in plan.tasks):
             self.allow_groups(job)  # each task behind a fan-out needs all its items
-        return add_graph_with_files(self, job, self._own_folder, plan, keep, defaults)
+        return add_graph_with_files(self, job, self._own_folder, plan, keep, defaults, rules)
 
     def _prepare_to_leave(self, detach: bool) -> None:
         """Let a graph that cannot ask this program for files take them along."""
@@ -1062,6 +1161,7 @@ def connect(
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
     workspace: WorkspaceOption = None,
+    in_process: bool = False,
 ) -> Mesh:
     """Connect to a mesh: to the node of this host, else to known addresses, else to whoever answers nearby.
 
@@ -1081,6 +1181,7 @@ def connect(
             it wrote is there when its result arrives. A list also names hidden, ignored or private paths to
             send. False gives tasks an empty folder with their declared inputs. ``"inherit"`` is for adapters:
             it is False, except that tasks of a submitted script or of a task see the folder of that.
+        in_process: connect to nothing, and run graphs in this process, as ``SWARM_IN_PROCESS=1`` does.
 
     Returns:
         An open mesh; use it as a context manager.
@@ -1089,6 +1190,10 @@ def connect(
         ConfigError: a faulty invitation, address, name, environment or ``[tool.swarm]``.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
+    if in_process or os.environ.get(IN_PROCESS_VARIABLE) == "1":
+        from swarm.client.in_script.process_mesh import ProcessMesh  # few programs ask for it
+
+        return cast("Mesh", ProcessMesh())
     return unopened_mesh(address, mesh, home, name, environment, output, workspace).open()
 
 

@@ -254,7 +254,8 @@ class SessionJobs:
                     await self._engine.wait_accepted(job)
         for graph in self._running_graphs():
             if not graph.job.is_named:  # others may wait for that job, and it could not be submitted again
-                await cancel_job(self._engine, graph.job)
+                for job in graph.run.jobs():
+                    await cancel_job(self._engine, job)
         self._graphs.clear()
 
     async def _end_graphs(self, cancel: bool) -> None:

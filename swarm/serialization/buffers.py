@@ -11,19 +11,16 @@ pickle; then each buffer after zeros up to the next multiple of `ALIGNMENT`. The
 
 from __future__ import annotations
 
-import mmap
 import pickle
 import struct
-import sys
 from typing import IO, Any, Final, TypeAlias
 
 from swarm.core.ids import KEYED_HEAD_SIZE, KEYED_HEAD_START
+from swarm.serialization.private_maps import map_privately
 
 ALIGNMENT: Final = 64
 BUFFER_SIZE_MIN: Final = 65536
 """Smaller buffers stay inside the pickle."""
-_NO_RESERVE: Final[int] = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
-"""Without it, Linux refuses a writable mapping that is larger than the machine's memory."""
 _NUMBER: Final = struct.Struct("<Q")
 
 Piece: TypeAlias = bytes | memoryview
@@ -123,6 +120,5 @@ def load_copied(data: bytes) -> Any:
 
 def load_mapped(file: IO[bytes]) -> Any:
     """Return the value of a file; its buffers lie in the file, and writing to them changes only this copy."""
-    view = memoryview(mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE | _NO_RESERVE))
-    pickled, views = load_views(view)
+    pickled, views = load_views(map_privately(file.fileno()))
     return pickle.loads(pickled, buffers=views)

@@ -191,6 +191,8 @@ class ByValuePickler(cloudpickle.Pickler):
             return make, (code, imported, name, defaults, cells), state, *rest
         self.needs |= needs_of_function(function, used)
         leave_environ(used)
+        if self._sent is not None:
+            used |= {key: made for key, value in used.items() if (made := self._sent.made_on_import(value))}
         if late := [variable for variable in used if variable.startswith(LATE)]:
             used |= dict.fromkeys(late, self._sent and self._sent.late_variables_of(function))
         if self._sent is not None and (secrets := self._sent.secrets_named_by(function)):

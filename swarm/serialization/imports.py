@@ -36,7 +36,7 @@ from swarm.serialization.sent_modules import (
     roots_of,
     with_variables,
 )
-from swarm.serialization.stand_ins import Sentinel, StandIn
+from swarm.serialization.stand_ins import ATOMS, Sentinel, StandIn
 
 _CACHED: Final = type(functools.lru_cache(len))
 _DEFINITIONS: Final = (ModuleType, FunctionType, _CACHED, Sentinel)
@@ -72,6 +72,27 @@ class Imports:
         module = _module_of(function)
         reference = None if module is None else self._reference(module)
         return reference and StandIn(vars, StandIn(with_variables, reference, self._variables(function)))
+
+    def made_on_import(self, value: object) -> StandIn | None:
+        """Return how to import an object that has no pickle, such as an engine; None for any other."""
+        if type(value) in ATOMS or issubclass(type(value), (*_DEFINITIONS, type)) or self._dump is None:
+            return None
+        for module, name in self._homes.get(id(value), ()):
+            if reference := self._reference(module):
+                marks = self._variable(reference, module, name) if not self._pickled(value) else []
+                if marks:
+                    return StandIn(getattr, StandIn(with_variables, reference, marks), name)
+        return None
+
+    @functools.cached_property
+    def _homes(self) -> dict[int, list[tuple[ModuleType, str]]]:
+        """The variables of sent modules, by the ids of their values."""
+        found: dict[int, list[tuple[ModuleType, str]]] = {}
+        for module in [sys.modules.get(name.decode()) for name in sorted(LOCAL_MODULES.names())]:
+            if module is not None and self._is_sent(module.__name__):
+                for name, value in vars(module).items():
+                    found.setdefault(id(value), []).append((module, name))
+        return found
 
     def late_variables_of(self, function: FunctionType) -> StandIn:
         """Return what gives the modules that a function imports in its body their variables."""

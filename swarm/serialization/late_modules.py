@@ -28,12 +28,14 @@ class LateModules:
         awaited: by module, the pickle whose loading sets its variables.
         importing: the awaited modules that the import in progress has begun.
         on_import: is called when that has ended.
+        packages: all their modules are watched.
     """
 
     def __init__(self) -> None:
         self.awaited: Final[dict[str, bytes]] = {}
         self.importing: Final[list[str]] = []
         self.on_import: Callable[[], object] = tuple
+        self.packages = set[str]()
         self._watched = set[str]()
 
     def expect(self, module: str, data: bytes) -> bool:
@@ -56,7 +58,11 @@ class LateModules:
         self, name: str, path: Sequence[str] | None, _target: object = None, /
     ) -> ModuleSpec | None:
         """Find an awaited or watched module as Python does."""
-        if name not in self.awaited and name not in self._watched:
+        if (
+            name not in self.awaited
+            and name not in self._watched
+            and name.partition(".")[0] not in self.packages
+        ):
             return None
         specs = (finder.find_spec(name, path) for finder in sys.meta_path if finder is not self)
         spec = next(filter(None, specs), None)

@@ -32,6 +32,7 @@ from swarm.serialization.labels import Labelled
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.modules.needed_modules import with_needs
 from swarm.serialization.pickle_errors import explain, explain_call
+from swarm.serialization.private_maps import SIZE_MIN, MappingUnpickler
 from swarm.wire.messages import (
     ENCODING_BUFFERS,
     ENCODING_DIRECTORY,
@@ -242,7 +243,8 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
             f"function {name!r} captures a future; pass it as an argument instead"
         ) from None
     except SerializationError as error:
-        raise SerializationError(f"{error}; create such things inside the function") from error.__cause__
+        why = error if whole is function else explain(function, f"function {name!r}", _dump_any)
+        raise SerializationError(f"{why}; create such things inside the function") from error.__cause__
 
 
 def pickled_objects(function: object) -> dict[int, tuple[int, object]]:
@@ -509,7 +511,7 @@ def no_input(reference: Reference) -> int:
 def load_function_and_state(data: bytes) -> tuple[Callable[..., Any], bytes]:
     """Return what :func:`dump_function` and :func:`with_state` made bytes of; loading may raise."""
     file = io.BytesIO(data)
-    function = pickle.load(file)
+    function = pickle.load(file) if len(data) < SIZE_MIN else MappingUnpickler(file).load()
     if not callable(function):
         raise TypeError(f"a {type(function).__name__} is not callable")
     return function, file.read() if file.read(len(_NO_LEVELS)) == _NO_LEVELS else b""

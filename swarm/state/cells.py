@@ -24,6 +24,13 @@ def current_shell() -> Any:
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
 
 
+def shell_packages() -> set[str]:
+    """Return the packages that the shell and its kernel consist of."""
+    shell = current_shell()
+    kinds = [*type(shell).__mro__, *type(getattr(shell, "kernel", None)).__mro__]
+    return {kind.__module__.partition(".")[0] for kind in kinds} - sys.stdlib_module_names
+
+
 def cells_of(shell: Any, frames: list[FrameType]) -> list[Source]:
     """Return the cells in the order in which they ran, given the frames that use their variables."""
     history, cells, repeated = shell.history_manager, list[Source](), set[str]()

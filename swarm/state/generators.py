@@ -1,4 +1,4 @@
-"""Random generators: where a program has them, their states, and whether a call has drawn from one."""
+"""Random generators: their states, their streams, and whether a call has drawn from one."""
 
 from __future__ import annotations
 
@@ -7,8 +7,6 @@ import hashlib
 import random
 import sys
 from typing import Any, Final, NamedTuple, final
-
-from swarm.state.global_uses import objects_within
 
 NUMPY: Final = "numpy.random"
 TORCH: Final = "torch"
@@ -22,7 +20,7 @@ class Draw(NamedTuple):
     """What a call has done to a generator.
 
     Attributes:
-        stream: is equal for two generators of which one has merely drawn a little further.
+        stream: empty, except in the records of release 0.10.
         start: a digest of its state before the call.
         end: its state afterwards.
     """
@@ -46,19 +44,20 @@ def is_shared_generator(item: object) -> bool:
 
 def may_have_generator(pickled: bytes) -> bool:
     """Return False if there is no generator in a pickle."""
-    return b"Random" in pickled or b"generator_ctor" in pickled
+    return b"Random" in pickled or b"generator_ctor" in pickled or b"\x09Generator" in pickled
 
 
 def is_generator(item: object) -> bool:
     """Return whether something is a random generator that has a state."""
+    return is_generator_class(type(item))
+
+
+def is_generator_class(kind: type) -> bool:
+    """Return whether its instances are random generators that have a state."""
     numpy = sys.modules.get(NUMPY)
     kinds = (random.Random, numpy.Generator, numpy.RandomState) if numpy else random.Random
-    return issubclass(type(item), kinds) and type(item) is not random.SystemRandom
-
-
-def generators_in(value: object) -> list[Any]:
-    """Return the program's own generators that a value is or holds."""
-    return [item for item in objects_within(value) if is_generator(item) and not is_shared_generator(item)]
+    is_of_torch = kind is getattr(sys.modules.get(TORCH), "Generator", None)
+    return is_of_torch or (issubclass(kind, kinds) and kind is not random.SystemRandom)
 
 
 def state_of(generator: Any) -> Any:
@@ -106,6 +105,12 @@ def is_seeded(generator: Any) -> bool:
     if hasattr(generator, "manual_seed"):
         return bool(generator.initial_seed() >> 32 != int.from_bytes(_RESTARTED, "little"))
     return hasattr(generator, "seed") and generator._bit_generator._seed_seq is None
+
+
+def note_seeded(generator: Any) -> None:
+    """Let a generator count as seeded; only those of `random` keep no sign of that."""
+    if isinstance(generator, random.Random):
+        vars(generator)["is_seeded"] = True
 
 
 def is_unused(state: Any) -> bool:
@@ -161,12 +166,18 @@ def restart(generator: Any, state: Any) -> None:
         set_state(generator, state)
 
 
-def draw_since(generator: Any, start: Any) -> Draw | None:
-    """Return what was drawn since :func:`restart` gave a state; None for nothing, or after a new seed."""
-    if is_seeded(generator) or (end := state_of(generator)) == start:
-        return None
-    if isinstance(start, bytes):
-        return Draw(start[:8], digest_of_state(start), end)
-    inner = start["state"] if isinstance(start, dict) else {"key": start[1][:-1]}
-    stream = inner.get("inc") or inner.get("key") or inner
-    return Draw(digest_of_state(stream), digest_of_state(start), end)
+def stream_state(generator: Any, *parts: bytes) -> Any:
+    """Return a state for a generator that follows from some bytes alone."""
+    seed = int.from_bytes(hashlib.blake2b(repr(parts).encode(), digest_size=16).digest())
+    if isinstance(generator, random.Random):
+        return random.Random(seed).getstate()  # noqa: S311 - as the program's own
+    if hasattr(generator, "manual_seed"):
+        return state_of(type(generator)(generator.device).manual_seed(seed >> 96))
+    if hasattr(generator, "bit_generator"):
+        return state_of(type(generator)(type(generator.bit_generator)(seed)))
+    return state_of(type(generator)(type(generator._bit_generator)(seed)))
+
+
+def digest_of_generator(generator: Any) -> bytes:
+    """Return that of its present state."""
+    return digest_of_state(state_of(generator))

@@ -52,6 +52,11 @@ def module_name(name: object) -> str:
     return "__main__" if name == "__mp_main__" else str(name)
 
 
+def shown(variable: Variable) -> str:
+    """Return a variable as the program would write it."""
+    return ".".join(filter(None, variable)).removeprefix("__main__.")
+
+
 def program_modules() -> list[ModuleType]:
     """Return the script, and the loaded modules that are not installed."""
     standard, found = os.path.dirname(os.__file__), [sys.modules["__main__"]]

@@ -11,6 +11,8 @@ import warnings
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from swarm.state.object_graph import OF_THE_PROCESS
+
 Values: TypeAlias = dict[str, Any]
 Filter: TypeAlias = tuple[Any, str, tuple[str, str], str]
 """The arguments of `warnings.filterwarnings`, with the category as module and name."""
@@ -225,3 +227,11 @@ def apply_filters(filters: list[Filter], modules: Mapping[str, object] = sys.mod
         with contextlib.suppress(KeyError, AttributeError):
             warnings.filterwarnings(action, text, getattr(modules[home], kind), module)
             filters.remove(entry)
+
+
+WITHOUT_OTHER_STATE: Final = OF_THE_PROCESS.union(
+    LIBRARIES,
+    """builtins dotenv IPython joblib json math networkx pathlib pickle posix pprint pytest random scipy
+    seaborn shutil time torch traceback trio unittest""".split(),  # noqa: SIM905 - shorter
+)
+"""Calls of these packages change nothing that a task sees, apart from what a `ScriptState` has."""

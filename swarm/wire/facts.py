@@ -17,9 +17,10 @@ from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, NODE_ID_SIZE, NodeId
 from swarm.core.records import Record
 from swarm.core.work import WORK
 from swarm.wire.codec import Body, are_counts
-from swarm.wire.messages import ERROR_TASK
+from swarm.wire.messages import ERROR_RESULT, ERROR_TASK
 
 MISSING_EDGE: Final = "MissingEdge"
+NEEDS_SCRIPT: Final = "NeedsScript"
 NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
 """The type name of a failure that `Failure.is_refused_wait` recognises."""
 WORK_REFUSED: Final = "WorkRefused"
@@ -194,7 +195,11 @@ class Failure(Record):
 
     def spares_node(self) -> bool:
         """Return whether its node is surely still good for other work."""
-        return self.is_unmet_need() or self.is_refused_work() or self.is_node_lost()
+        return self.is_unmet_need() or self.is_refused_work() or self.is_node_lost() or self.is_for_script()
+
+    def is_for_script(self) -> bool:
+        """Return whether the task has to run in the script that has submitted its graph."""
+        return self.type_name == NEEDS_SCRIPT and not self.traceback
 
     def is_unmet_need(self) -> bool:
         """Return whether its node lacks the packages, program, files or memory that another may have."""
@@ -215,6 +220,11 @@ class Failure(Record):
         while later and not later[-1]:
             later.pop()
         return row + later
+
+
+def needs_script(reason: str) -> Failure:
+    """Return a failure that `Failure.is_for_script`."""
+    return Failure(ERROR_RESULT, NEEDS_SCRIPT, reason)
 
 
 def node_lost(message: str) -> Failure:

@@ -85,7 +85,7 @@ RUNNERS = POOLS | {
         offers=("",),
     ),
     **dict.fromkeys(["each", *SHAPES, *SCRATCH, *FANS, *UNORDERED], Runner("", offers=("",))),
-    **{name: Runner("", offers=("",), refusal=style.refusal) for name, style in STYLES.items()},
+    **{name: Runner("", offers=("",)) for name in STYLES},
 }
 START_METHODS = ("fork", "forkserver", "spawn")
 

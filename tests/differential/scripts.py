@@ -126,6 +126,8 @@ def state_of(i):
     return random.getrandbits(30) if i == 0 or i % 5 == 2 else OWN.getrandbits(30) if i == 9 else 1"""
 
 _MEMO = """POWERS, CALLS = {}, []
+if NAP:
+    swarm.per_worker('POWERS', 'CALLS')
 
 def state_of(i):
     CALLS.append(i)
@@ -133,15 +135,16 @@ def state_of(i):
         POWERS[i % 3] = (i % 3) ** 2
     return POWERS[i % 3]"""
 
-_DRAWS = "random.seed(3)\n\ndef state_of(i):\n    return random.getrandbits(30)"
-_SHARED = "SEEN = []\n\ndef state_of(i):\n    SEEN.append(i)\n    return len(SEEN)"
+# These give one answer in any order; `tests.property.stateful_graphs` has the others.
+_DRAWS = "random.seed(3)\n\ndef state_of(i):\n    return len(random.sample(range(99), i))"
+_SHARED = "SEEN = []\n\ndef state_of(i):\n    SEEN.append(i)\n    return SEEN.count(i)"
 _SHARED_OBJECT = """class Tally:
     def __init__(self):
-        self.last = 0
+        self.counts = {}
 
     def advance(self, i):
-        self.last = (self.last + i + 1) % 97
-        return self.last
+        self.counts[i] = self.counts.get(i, 0) + 1
+        return self.counts[i]
 
 TALLY = Tally()
 
@@ -179,7 +182,6 @@ class Style(NamedTuple):
         padding_bytes: of each result. A large one lies only where its task ran.
         has_files: whether the script and its tasks share files; see `file_use`.
         options: of `swarm.connect`.
-        refusal: a name in the error with which swarm has to refuse it.
         main: its last lines.
     """
 
@@ -189,7 +191,6 @@ class Style(NamedTuple):
     padding_bytes: int = 0
     has_files: bool = False
     options: str = ""
-    refusal: str = ""
     main: str = _MAIN
 
 
@@ -205,18 +206,13 @@ STYLES = {
     "nested": Style(_NESTED, is_nested=True),
 }
 STYLES |= {
-    f"{name}-{form}": style._replace(code=f"{_STATEFUL}{code}\n\n{style.code}", refusal=refusal)
-    for name, code, refusal in [
-        ("settings", _SETTINGS, ""),
-        ("seeds", _SEEDS, ""),
-        ("memo", _MEMO, ""),
-        ("draws", _DRAWS, "same numbers"),
-    ]
+    f"{name}-{form}": style._replace(code=f"{_STATEFUL}{code}\n\n{style.code}")
+    for name, code in [("settings", _SETTINGS), ("seeds", _SEEDS), ("memo", _MEMO), ("draws", _DRAWS)]
     for form, style in [("graph", STYLES["graph"]), ("futures", STYLES["futures"])]
 }
 # Futures of one function may each change their copy, as the calls of a process pool do.
-STYLES["shared-graph"] = Style(f"{_STATEFUL}{_SHARED}\n\n{_IN_ORDER}", is_graph=True, refusal="'SEEN'")
-STYLES["object-graph"] = Style(f"{_STATEFUL}{_SHARED_OBJECT}\n\n{_IN_ORDER}", is_graph=True, refusal="'TALLY")
+STYLES["shared-graph"] = Style(f"{_STATEFUL}{_SHARED}\n\n{_IN_ORDER}")
+STYLES["object-graph"] = Style(f"{_STATEFUL}{_SHARED_OBJECT}\n\n{_IN_ORDER}")
 LACKS_EDGE = "unordered-files"
 FILE_STYLES = {
     "files": Style(_IN_ORDER, is_graph=True, has_files=True),

@@ -1,4 +1,4 @@
-"""A function starts from the script's state, and a job fails if its tasks would have shared some of it."""
+"""A function starts from the script's state, and a graph gives the answer of a serial run."""
 
 import importlib.util
 import os
@@ -28,6 +28,7 @@ def chain(*functions, edges=True, **options):
         return mesh.gather([*map(mesh.submit, functions)])
     graph = graph_of(*functions, edges=edges)
     options["detach"] = sys.argv[1] == "detached"
+    options["in_process"] = sys.argv[1] == "in_process"
     return [*mesh.run_graph(graph, keep=list(graph), **options).results().values()]
 apart = functools.partial(chain, edges=False)
 mesh = sys.argv[1] != "local" and swarm.connect()
@@ -57,6 +58,8 @@ def assert_as_local(run, source, form, **modules):
     local, ran = run(source, "local", **modules), run(source, form, **modules)
     assert local.returncode == 0, local.stderr
     assert (ran.returncode, ran.stdout) == (0, local.stdout), ran.stderr
+    assert "could not finish" not in ran.stderr
+    return ran.stderr
 
 
 SETTINGS = """
@@ -171,7 +174,7 @@ def test_generators_give_the_numbers_of_a_local_run(run, form):
     rng = numpy.random.default_rng(3)
     for _ in range(2):
         seed_all(1)
-        print(apart(int, draw), chain(draw), draw())
+        print(apart(draw, int), chain(int, draw), draw())
     equal = [functools.partial(lambda rng: rng.random(), random.Random(1)) for _ in "abc"]
     print(apart(seeded, seeded, *equal))
     """
@@ -204,44 +207,46 @@ def test_the_seed_of_pytorch_arrives_and_is_not_shared(run):
     torch.manual_seed(1)
     print(chain(draw), draw(), chain(draw), apart(seeded, seeded), flush=True)
     torch.manual_seed(1)
-    apart(draw, draw)
+    print(len({str(numbers) for numbers in apart(draw, draw)}))
     """
-    ran = run(source, "graph")
-    assert (ran.returncode, ran.stdout) == (1, run(source, "local").stdout), ran.stderr
-    assert "the same numbers from torch" in ran.stderr
+    assert_as_local(run, source, "graph")
 
 
-SAME_NUMBERS = {
-    "'rng'": "rng = random.Random()\napart(*[lambda: rng.random()] * 4)",
-    "random, which": "random.seed('text')\napart(lambda: random.random(), lambda: random.gauss())",
-    "numpy.random, which": "import numpy\nnumpy.random.seed(1)\napart(*[lambda: numpy.random.rand()] * 4)",
-    "'helper.RNG'": "import helper\napart(*[helper.draw] * 4)",
-    "'self.rng'": "class A:\n def f(self): return self.rng.random()\n"
-    "a = A()\na.rng = random.Random(1)\napart(a.f, a.f)",
-    "their arguments": "rng = random.Random(1)\n"
-    "apart(*[swarm.task(lambda rng: rng.random(), rng) for _ in 'ab'])",
+DRAWING = {
+    "object": "rng = random.Random(1)\nfound = apart(*[lambda: rng.random()] * 4)",
+    "random": "random.seed('text')\nfound = apart(lambda: random.random(), lambda: random.random() + 0)",
+    "numpy": "import numpy\nnumpy.random.seed(1)\nfound = apart(*[lambda: numpy.random.rand()] * 4)",
+    "of a module": "import helper\nfound = apart(*[helper.draw] * 4)",
+    "of self": "class A:\n def f(self): return self.rng.random()\n"
+    "a = A()\na.rng = random.Random(1)\nfound = apart(a.f, a.f)",
+    "argument": "rng = random.Random(1)\n"
+    "found = apart(*[swarm.task(lambda rng: rng.random(), rng) for _ in 'ab'])",
 }
+DRAWER = "import random\nRNG = random.Random(2)\ndef draw(): return RNG.random()"
 
 
-@pytest.mark.parametrize("form", ["graph", "futures"])
-@pytest.mark.parametrize("name", SAME_NUMBERS)
-def test_tasks_that_draw_the_same_numbers_fail(run, name, form):
-    # Futures that wait for each other get the numbers of a local run, so these all have to be sent first.
-    source = "import time\nbusy = mesh.map(time.sleep, [0.3] * 2)\n"
-    ran = run(
-        source + SAME_NUMBERS[name],
-        form,
-        helper="import random\nRNG = random.Random()\ndef draw(): return RNG.random()",
-    )
-    assert ran.returncode == 1
-    assert name in ran.stderr.partition("draw the same numbers")[2], ran.stderr
+@pytest.mark.parametrize("name", DRAWING)
+def test_unordered_tasks_draw_other_numbers_than_each_other_and_the_same_in_every_run(run, name):
+    source = f"{DRAWING[name]}\nassert len(set(found)) == len(found), found\nprint(found)"
+    runs = [run(source, form, helper=DRAWER) for form in ("graph", "in_process", "futures")]
+    assert [ran.returncode for ran in runs] == [0, 0, 0], [ran.stderr for ran in runs]
+    assert runs[0].stdout == runs[1].stdout
+    assert "runs in this script" not in runs[0].stderr
 
 
 @pytest.mark.parametrize("module", ["random", "numpy.random"])
-def test_a_task_that_draws_after_its_ancestors_seed_fails(run, module):
-    ran = run(f"import numpy\nchain(lambda: {module}.seed(5), int, lambda: {module}.random())", "graph")
-    assert ran.returncode == 1
-    assert f"draws from {module}, which 'n0' has seeded" in ran.stderr, ran.stderr
+def test_a_task_draws_from_the_seed_of_its_ancestor(run, module):
+    source = f"import numpy\nprint(chain(lambda: {module}.seed(5), int, lambda: {module}.random()))"
+    assert_as_local(run, source, "graph")
+
+
+def test_a_line_of_tasks_has_the_numbers_of_a_local_run(run):
+    source = """
+    random.seed(3)
+    def draw(): return random.random()
+    print(chain(draw, draw, lambda: draw(), draw), draw())
+    """
+    assert_as_local(run, source, "graph")
 
 
 CLASS = """
@@ -273,30 +278,37 @@ MISSED = {
 SHARING = "ROWS, TOTALS = [], {}\ndef add(): ROWS.append(1)\ndef total(): return sum(ROWS)"
 
 
-@pytest.mark.parametrize("form", ["graph", "futures"])
+def printing(source):
+    return source.replace("chain(", "show(").replace("apart(", "show_apart(")
+
+
+SHOW = """
+def show(*functions): print(chain(*functions))
+def show_apart(*functions): print(sorted(map(str, apart(*functions))))
+"""
+
+
 @pytest.mark.parametrize("name", MISSED)
-def test_a_change_that_a_later_task_reads_fails_with_its_name(run, name, form):
-    ran = run(MISSED[name], form, helper=SHARING)
-    assert ran.returncode == 1
-    assert f"reads {name}" in ran.stderr, ran.stderr
+def test_a_change_reaches_later_tasks_and_one_line_names_it(run, name):
+    told = assert_as_local(run, SHOW + printing(MISSED[name]), "graph", helper=SHARING)
+    assert told.count(f"runs in this script, since it changes {name}") == 1, told
 
 
 CONTINUED = {
     "'PAGE'": "PAGE = 0\ndef save():\n global PAGE\n PAGE += 1\n return PAGE\napart(save, save)",
     "'SEEN'": "SEEN = set()\ndef new():\n if 1 not in SEEN: return SEEN.add(1) or 1\napart(new, new)",
-    "'LINES'": "LINES = []\napart(lambda: LINES.append(1), lambda: len(LINES))",
 }
 
 
+@pytest.mark.parametrize("form", ["graph", "in_process", "submit"])
 @pytest.mark.parametrize("name", CONTINUED)
-def test_a_change_that_an_unordered_task_goes_on_from_fails(run, name):
-    ran = run(CONTINUED[name], "graph")
-    assert (ran.returncode, f"reads {name}" in ran.stderr) == (1, True), ran.stderr
+def test_unordered_tasks_go_on_from_the_changes_of_each_other(run, name, form):
+    assert_as_local(run, SHOW + printing(CONTINUED[name]), form)
 
 
 @pytest.mark.gate
 @pytest.mark.parametrize("items", ["for_each=[1, 2]", ""])
-def test_the_items_of_a_fan_out_do_not_share_a_counter(run, items):
+def test_the_items_of_a_fan_out_share_a_counter(run, items):
     source = f"""
     PAGE = 0
     def number(_):
@@ -308,10 +320,10 @@ def test_the_items_of_a_fan_out_do_not_share_a_counter(run, items):
     if not {items!r}:
         graph.add_node("items", task=lambda: [1, 2])
         graph.add_edge("items", "number", each=True)
-    print(mesh.run_graph(graph).result())
+    print(sorted(mesh.run_graph(graph).result()), PAGE)
     """
     ran = run(source, "graph")
-    assert (ran.returncode, "reads 'PAGE'" in ran.stderr) == (1, True), ran.stderr
+    assert (ran.returncode, ran.stdout) == (0, "[1, 2] 2\n"), ran.stderr
 
 
 def test_a_command_reads_no_variable_of_the_function_before_it(run):
@@ -326,8 +338,7 @@ def test_a_command_reads_no_variable_of_the_function_before_it(run):
     assert (ran.returncode, ran.stdout) == (0, "1\n"), ran.stderr
 
 
-@pytest.mark.parametrize("form", ["graph", "detached"])
-def test_unordered_tasks_may_each_set_a_variable_for_themselves(run, form):
+def test_unordered_tasks_may_each_set_a_variable_for_themselves(run):
     source = """
     import numpy
     CITY, OPTIONS, ROWS, ARRAY, CALLS, MEMO = "", {"city": ""}, [], numpy.zeros(2), 0, {}
@@ -344,12 +355,12 @@ def test_unordered_tasks_may_each_set_a_variable_for_themselves(run, form):
         return show(), MEMO[city]
     print(apart(lambda: fit("Rome"), lambda: fit("Paris")))
     """
-    assert_as_local(run, source, form)
+    assert_as_local(run, source, "graph")
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize(("reader", "code"), [("make", 1), ("tidy", 0)])
-def test_a_change_to_an_input_fails_if_a_descendant_gets_that_input_too(run, reader, code):
+@pytest.mark.parametrize("reader", ["make", "tidy"])
+def test_a_change_to_an_input_reaches_a_descendant_that_gets_that_input_too(run, reader):
     source = f"""
     graph = networkx.DiGraph()
     graph.add_node("make", task=lambda: [3, 1, 2])
@@ -360,19 +371,18 @@ def test_a_change_to_an_input_fails_if_a_descendant_gets_that_input_too(run, rea
     print(mesh.run_graph(graph).result())
     """
     ran = run(source, "graph")
-    assert (ran.returncode, ran.stdout) == (code, "" if code else "1\n"), ran.stderr
-    assert ("'first' gets the same argument as 'tidy'" in ran.stderr) == bool(code)
+    assert (ran.returncode, ran.stdout) == (0, "1\n"), ran.stderr
+    assert ("runs in this script" in ran.stderr) == (reader == "make")
 
 
-@pytest.mark.parametrize("name", MISSED | SAME_NUMBERS | CONTINUED)
-def test_a_detached_graph_fails_although_its_program_has_ended(run, name):
+@pytest.mark.parametrize("name", MISSED | CONTINUED)
+def test_a_detached_graph_fails_with_the_name_of_the_variable(run, name):
     leaving = """
 def chain(*functions, edges=True):
     print(mesh.run_graph(graph_of(*functions, edges=edges), detach=True).id, flush=True)
 apart = functools.partial(chain, edges=False)
 """
-    helper = f"import random\nRNG = random.Random()\ndef draw(): return RNG.random()\n{SHARING}"
-    job = run(leaving + (MISSED | SAME_NUMBERS | CONTINUED)[name], "graph", helper=helper).stdout.strip()
+    job = run(leaving + (MISSED | CONTINUED)[name], "graph", helper=SHARING).stdout.strip()
     attach = (
         f"import subprocess; sys.exit(subprocess.call([sys.executable, '-m', 'swarm', 'attach', {job!r}]))"
     )
@@ -381,18 +391,53 @@ apart = functools.partial(chain, edges=False)
 
 
 @pytest.mark.gate
-def test_a_dependent_future_a_function_after_itself_and_a_reused_task_fail_too(run):
+def test_a_reused_task_does_not_hide_its_change(run):
+    source = "ROWS = []\nprint(chain(lambda: ROWS.append(1), lambda: %s, reuse=True), ROWS)"
+    for second in ("1", "len(ROWS) + 1", "len(ROWS) + 1"):
+        assert_as_local(run, source % second, "graph")
+
+
+def test_the_changes_of_a_future_stay_its_own(run):
     source = "ROWS = []\nfirst = mesh.submit(lambda: ROWS.append(1))\n"
-    source += "print(mesh.submit(lambda _: len(ROWS), first).result())"
-    assert "reads 'ROWS'" in run(source, "futures").stderr
-    source = "STATE = {'n': 0}\ndef step():\n STATE['n'] += 1\n return STATE['n']\nchain(step, step)"
-    assert "reads 'STATE'" in run(source, "graph").stderr
-    source = "ROWS = []\nchain(lambda: ROWS.append(1), lambda: %s, reuse=True)"
-    assert run(source % "1", "graph").returncode == 0
-    assert "reads 'ROWS'" in run(source % "len(ROWS)", "graph").stderr
+    ran = run(source + "print(mesh.submit(lambda _: len(ROWS), first).result(), ROWS)", "futures")
+    assert ran.stdout == "0 []\n", ran.stderr
 
 
-@pytest.mark.parametrize("form", ["graph", "futures", "detached"])
+def test_a_declared_variable_and_a_loaded_model_leave_their_tasks_on_the_nodes(run):
+    source = """
+    import numpy, os
+    MEMO, MODEL, SCRIPT = {}, None, os.getpid()
+    swarm.per_worker("MEMO")
+    @functools.cache
+    def cube(n): return n ** 3
+    def square(n):
+        global MODEL
+        if MODEL is None: MODEL = numpy.ones(3)
+        return MEMO.setdefault(n, n * n), cube(n), int(MODEL.sum()), os.getpid() != SCRIPT
+    print(apart(*[functools.partial(square, n) for n in (1, 2, 2)]))
+    """
+    ran = run(source, "graph")
+    assert ran.stdout == "[(1, 1, 3, True), (4, 8, 3, True), (4, 8, 3, True)]\n", ran.stderr
+
+
+def test_only_the_task_that_needs_the_script_runs_there_also_in_the_next_run(run):
+    source = """
+    import os, threading
+    SCRIPT, LOCK, ROWS = os.getpid(), threading.Lock(), []
+    def away(): return os.getpid() != SCRIPT, len(ROWS)
+    def locked():
+        with LOCK: return away()
+    def add(): return ROWS.append(1) or away()
+    print(chain(away, add, away), chain(away, locked, away))
+    """
+    for _ in range(2):
+        ran = run(source, "graph")
+        assert ran.stdout == "[(True, 0), (False, 1), (True, 1)] [(True, 1), (False, 1), (True, 1)]\n", (
+            ran.stderr
+        )
+
+
+@pytest.mark.parametrize("form", ["graph", "futures"])
 def test_changes_that_no_later_task_needs_are_allowed(run, form):
     source = CLASS + dedent("""
     import helper
@@ -431,6 +476,58 @@ def test_changes_that_no_later_task_needs_are_allowed(run, form):
     assert_as_local(run, source, form, helper=SHARING)
 
 
+@pytest.mark.parametrize("form", ["graph", "futures"])
+def test_what_the_script_has_registered_with_a_library_arrives(run, form):
+    source = """
+    import json, sqlite3
+    sqlite3.register_converter("json", json.loads)
+    def stops():
+        database = sqlite3.connect(":memory:", detect_types=sqlite3.PARSE_COLNAMES)
+        return database.execute('select \\'[10, 20]\\' as "stops [json]"').fetchone()
+    print(chain(stops))
+    """
+    assert "runs in this script" not in assert_as_local(run, source, form)
+
+
+def test_an_object_that_a_module_makes_on_import_is_made_again_on_the_node(run):
+    source = "from db import link\nprint(chain(lambda: link.execute('select 2').fetchone()))"
+    told = assert_as_local(run, source, "graph", db="import sqlite3\nlink = sqlite3.connect(':memory:')")
+    assert "runs in this script" not in told
+
+
+@pytest.mark.gate
+def test_a_file_whose_content_a_library_keeps_counts_for_later_tasks(run, tmp_path):
+    source = """
+    import mimetypes
+    def kind(_):
+        if ".ride" not in mimetypes.types_map: mimetypes.add_type(open("my.types").read(), ".ride")
+        return mimetypes.types_map[".ride"]
+    print(apart(*[functools.partial(kind, number) for number in range(6)], reuse=True))
+    """
+    for text in ("text/old", "text/new"):
+        (tmp_path / "my.types").write_text(text)
+        assert_as_local(run, source, "graph")
+
+
+@pytest.mark.gate
+def test_unordered_tasks_that_update_one_file_run_one_after_another(run, tmp_path):
+    source = """
+    import sqlite3
+    def add(number):
+        with open("table.csv", "a") as table:
+            table.write("name\\n" * (table.tell() == 0) + f"{number}\\n")
+        database = sqlite3.connect("rows.db", isolation_level=None)
+        database.execute("create table if not exists rows (number)")
+        database.execute("insert into rows values (?)", [number])
+        database.close()
+    apart(*[functools.partial(add, number) for number in range(3)])
+    total = sqlite3.connect("rows.db").execute("select sum(number) from rows").fetchone()
+    print(sorted(open("table.csv")), total)
+    """
+    ran = run(source, "graph")
+    assert ran.stdout == "['0\\n', '1\\n', '2\\n', 'name\\n'] (3,)\n", ran.stderr
+
+
 def test_values_keep_their_types_along_edges(run):
     source = """
     import array
@@ -462,8 +559,7 @@ def test_a_large_variable_counts_by_its_content(run, form):
     print(chain(lambda: pickle.loads(pathlib.Path("model").read_bytes()).score()))
     """
     assert_as_local(run, source % 0.5, form, helper=helper)
-    ran = run(source % 9.5, form, helper=helper)
-    assert (ran.returncode, "helper.WEIGHTS" in ran.stderr) == (1, True), ran.stdout
+    assert "helper.WEIGHTS" in assert_as_local(run, source % 9.5, form, helper=helper)
 
 
 def test_a_tasks_own_graph_gets_the_variables_of_a_module_that_is_imported_late(run):

@@ -17,7 +17,6 @@ from types import ModuleType
 from joblib.externals import loky
 
 import swarm
-from swarm.client.state.guard import StateGuard
 
 HEAD = """import collections, dataclasses, enum, functools, types
 import numpy as np
@@ -121,9 +120,6 @@ def results_of(source, name, submit, each):
 
 
 def main(first, count):
-    # These calls change what later ones read, which fails a job. Without that check, they show that each
-    # call starts from the state at its submission.
-    StateGuard.take = lambda *_: ""
     with loky.ProcessPoolExecutor(1) as pool, swarm.local(nodes=1, cores=1) as mesh:
 
         def on_loky(*call) -> Future:

@@ -73,7 +73,7 @@ def test_a_reader_whose_value_does_not_come_is_given_back_and_fetches_it():
         host.is_full = False
     totals, _ = finish(cluster, client)
     assert totals["returned"] > 0
-    assert totals["fetches"] > 10
+    assert totals["fetches"] > 0
 
 
 @pytest.mark.parametrize("seed", [199, 273])

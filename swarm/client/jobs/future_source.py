@@ -26,6 +26,7 @@ class FutureSource:
         is_reusable: whether it is a task's graph that does not keep that task from being reused.
         is_of_calls: whether it is the graph of calls that `submit` or `map` may reuse. Results pass between
             it and other jobs as data.
+        on_read: is called whenever the program reads a result, in that thread.
     """
 
     job = b""
@@ -33,6 +34,7 @@ class FutureSource:
     can_fetch = False
     is_of_calls = False
     is_reusable = False
+    on_read: Callable[[], object] | None = None
 
     def drop(self, future: Any) -> None:
         """Handle the loss of a future; called by the garbage collector, in any thread."""

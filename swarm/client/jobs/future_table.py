@@ -167,6 +167,13 @@ class FutureTable:
                 if extra is not None:
                     extra.settle(outcomes[min(extra.output, len(outcomes) - 1)])
 
+    def replace(self, task: int, outcomes: Sequence[Output | SwarmError]) -> None:
+        """Give the futures of a task the outcomes that it has had in the script."""
+        with self._lock:
+            self._outcomes[task] = outcomes
+        for future in self.held_of([task]):
+            future.replace(outcomes[min(future.output, len(outcomes) - 1)])
+
     def take_released(self, gone: list[int] | None = None) -> list[int]:
         """Return the tasks whose kept results nobody wants any more, each once.
 

@@ -235,6 +235,17 @@ class Future(Reference, concurrent.futures.Future[T]):
         if self._wakers or self._callbacks is not None:
             self.notify()
 
+    def replace(self, outcome: Output | SwarmError) -> None:
+        """Do :meth:`settle`, also in place of an outcome that nobody has read."""
+        with _lock:
+            if not self._is_read:
+                self._outcome, self._value = None, _NOT_LOADED
+        self.settle(outcome)
+
+    def take_object(self, value: object) -> None:
+        """Have a result that has no bytes."""
+        self._value = value
+
     def notify(self) -> None:
         """Run the wakers and callbacks of a future that has got its outcome."""
         with _lock:
@@ -295,6 +306,8 @@ class Future(Reference, concurrent.futures.Future[T]):
     def _must_fetch(self) -> bool:
         """Begin to read the result, which stays the same from now on; return whether it has to be fetched."""
         self._is_read = True
+        if self.job.on_read is not None:
+            self.job.on_read()
         return self.unfetched() is not None
 
     def as_input(self, job: FutureSource, submit: Callable[..., Future[Any]]) -> Future[Any] | None:

@@ -23,6 +23,7 @@ import socket
 import sys
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -41,6 +42,7 @@ from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
 from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import WISHES
+from swarm.client.specs.pickling.shared_arguments import SharedArguments
 from swarm.client.specs.pickling.snapshots import Batch
 from swarm.client.specs.sendable import checked_text, readable, shown
 from swarm.client.specs.tasks import (
@@ -52,9 +54,12 @@ from swarm.client.specs.tasks import (
     result_of,
     with_options,
 )
-from swarm.core.errors import ConfigError, GraphError
+from swarm.client.state.job_rules import JobRules
+from swarm.client.state.sharing import Sharing
+from swarm.core.errors import ConfigError, GraphError, SerializationError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.serialization.serialize import Reference
+from swarm.state.script_state import NO_RULES
 from swarm.wire.job_part import ALLOWS_FAILURE, DIGEST_KEY
 from swarm.wire.messages import INLINE_SIZE_MAX
 
@@ -64,7 +69,6 @@ if TYPE_CHECKING:
     from swarm.client.jobs.building.fan_outs import GraphFanOuts
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.graph_plans import GraphPlan
-    from swarm.client.specs.pickling.shared_arguments import SharedArguments
 
 PRIORITY_MAX: Final = 1_000_000_000
 
@@ -149,6 +153,7 @@ def add_graph(
     keep: Iterable[Hashable],
     defaults: Mapping[str, Any],
     steps: StepBuilder | None = None,
+    rules: JobRules | None = None,
 ) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 
@@ -158,6 +163,7 @@ def add_graph(
         keep: further nodes whose results are wanted.
         defaults: options of nodes that do not say theirs.
         steps: adds the nodes if they run in the workspace.
+        rules: by default those of a graph that has no script.
 
     Raises:
         GraphError: the graph is wrong, or keeps a node that it does not have; nothing is submitted.
@@ -167,21 +173,21 @@ def add_graph(
     wanted = dict.fromkeys(keep)
     defaults = {**_own_defaults(plan), **defaults}
     options = NodeOptions(defaults)
-    allows_failure = any(edge.allows_failure for task in plan.tasks for edge in task.edges)
+    if rules is None:
+        rules = JobRules(sharing_of(plan, is_judged=False), is_checked=True)
+        plan = rules.sharing.submitted_plan
     futures: dict[Hashable, Future[Any]] = {}
     held: list[Future[Any]] = []
     builder = job.builder
-    builder.guard.order_by(plan.graph)
+    builder.snapshots.rules = rules.of_graph
     builder.snapshots.is_attended = job.is_graph and not job.is_detached
-    if job.is_detached:
-        _forbid_shared_state(job, plan)
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
     bunch = job.engine.bunch() if job.engine else contextlib.nullcontext()
     with bunch, builder.snapshots.sharing_arguments(), _works_of(plan.graph) as works:
         each = _Works(plan, options, works, builder.snapshots.shared(), steps is not None)
         tasks = steps.begin(plan, each.of_all, works) if steps else plan.tasks
         fan_outs = _fan_outs_of(job, plan, steps)
-        nodes = _Nodes(job, each, steps, fan_outs, may_slice=not allows_failure)
+        nodes = _Nodes(job, each, steps, fan_outs, rules, may_slice=not allows_failure(plan))
         for graph_task in tasks:
             key = graph_task.key
             is_kept = graph_task.is_sink or key in wanted
@@ -200,29 +206,54 @@ def add_graph(
                 wanted.pop(key, None)
         if fan_outs is not None:
             fan_outs.finish()
-    if wanted:
-        raise GraphError(f"keep names {next(iter(wanted))!r}, which is no node of the graph")
+    refuse_unknown_kept(wanted)
     builder.next.tolerated = set()
-    _describe(job, plan, allows_failure)
+    describe_graph(job, plan)
     if steps is not None:
         steps.finish()
     job.is_complete = True
     return futures
 
 
-def _forbid_shared_state(job: ClientJob, plan: GraphPlan) -> None:
-    from swarm.client.state.detached import forbidden_uses  # only a detached graph needs it
+def sharing_of(plan: GraphPlan, is_judged: bool) -> Sharing:
+    """Return that of a graph; raises ConfigError if a function that it names cannot be imported."""
 
-    functions: list[object] = []
-    for task in plan.tasks:
-        work = task.attributes.get("task")
-        if work is None and "call" in task.attributes and "executor" not in task.attributes:
-            with naming_task(task.key):
-                work = import_function(str(task.attributes["call"]), plan.folder)
-        function = work.function if isinstance(work, Call | Preset) else work
-        functions.append(function if callable(function) else None)
-    for function, unchanged, undrawn in forbidden_uses(plan.tasks, functions):
-        job.builder.snapshots.forbid(function, unchanged, undrawn)
+    def function_of(task: GraphTask) -> object:
+        if "call" not in task.attributes or "executor" in task.attributes:
+            return None
+        with naming_task(task.key):
+            return import_function(str(task.attributes["call"]), plan.folder)
+
+    return Sharing(plan, is_judged, function_of)
+
+
+def works_of_nodes(
+    plan: GraphPlan, defaults: Mapping[str, Any]
+) -> tuple[list[Call | Program], Mapping[Call | Program, Hashable]]:
+    """Return the work of each node with all its arguments, and the tasks that stand for nodes.
+
+    Raises:
+        GraphError, ConfigError: the graph is faulty.
+    """
+    options = NodeOptions({**_own_defaults(plan), **defaults})
+    counts = Counter([id(task.attributes.get("task")) for task in plan.tasks])
+    standing: dict[Call | Program, Hashable] = {
+        work: task.key
+        for task in plan.tasks
+        if isinstance(work := task.attributes.get("task"), Call | Program) and counts[id(work)] == 1
+    }
+    return _Works(plan, options, standing, SharedArguments(is_on=True), True).of_all(), standing
+
+
+def allows_failure(plan: GraphPlan) -> bool:
+    """Return whether an edge of a graph has `allow_failure`."""
+    return any([edge.allows_failure for task in plan.tasks for edge in task.edges])
+
+
+def refuse_unknown_kept(nodes: Iterable[Hashable]) -> None:
+    """Raise GraphError if `keep` has named any nodes that the graph lacks."""
+    for node in nodes:
+        raise GraphError(f"keep names {node!r}, which is no node of the graph")
 
 
 def _fan_outs_of(job: ClientJob, plan: GraphPlan, steps: StepBuilder | None) -> GraphFanOuts | None:
@@ -259,12 +290,12 @@ def _linked(
         return fan_outs.bounded(task, work), waits, -1
 
 
-def _describe(job: ClientJob, plan: GraphPlan, allows_failure: bool) -> None:
+def describe_graph(job: ClientJob, plan: GraphPlan) -> None:
     """Give a job the name of its graph, and say what a failure ends."""
     about = plan.graph.graph
     if "on_error" in about:
         job.meta["on_error"] = about["on_error"]
-    if allows_failure:
+    if allows_failure(plan):
         refuse_failing_whole(about.get("on_error"))
         job.meta.update({"on_error": "continue", ALLOWS_FAILURE: True})
     if not job.meta.get("name"):
@@ -332,8 +363,10 @@ class _Nodes:
         works: _Works,
         steps: StepBuilder | None,
         fan_outs: GraphFanOuts | None,
+        rules: JobRules,
         may_slice: bool,
     ) -> None:
+        self._rules = rules
         self._job = job
         self._works = works
         self._steps = steps
@@ -344,20 +377,27 @@ class _Nodes:
 
     def add(self, task: GraphTask, is_kept: bool) -> tuple[Future[Any], int]:
         """Return the future of a node, and its item as `_linked` does; raises as `add_graph`."""
-        if (future := self._forms.add(task)) is not None:
+        is_special = task.key in self._rules.special
+        if not is_special and (future := self._forms.add(task)) is not None:
             return future, -1
-        builder, fan_outs = self._job.builder, self._fan_outs
-        built, waits, item = _linked(self._job, task, self._works.of(task), self._works.standing, fan_outs)
+        builder, fan_outs, standing = self._job.builder, self._fan_outs, self._works.standing
+        work = self._works.of(task)
+        if isinstance(work, Call) and work.rules is None:  # it is this node's own copy
+            work.rules = self._rules.of_call(task, work, standing) if is_special else NO_RULES
+        built, waits, item = _linked(self._job, task, work, standing, fan_outs)
         builder.next.may_slice = self._may_slice and not (task.is_replay() or is_kept)
         try:
             if self._steps:
                 future = self._steps.add(task, built, waits, is_kept, fan_outs, item)
             else:
                 future = builder.add_task(built, waits, self._batch)
+        except SerializationError as error:
+            vars(error)["node"] = task.key  # which the script may run itself
+            raise
         except TypeError as error:  # the arguments do not fit the function
             raise GraphError(f"task {task.key!r}: {error}") from None
         built.future = None
-        if fan_outs is None:
+        if fan_outs is None and not is_special:
             self._forms.learn(task, built, future)
         return future, item
 
@@ -474,7 +514,8 @@ def _of_object(graph_task: GraphTask, options: NodeOptions) -> Call | Program:
         raise GraphError(f"its attribute 'task' is {work!r}; it is made by swarm.task(…) or swarm.program(…)")
     if isinstance(work, Program):
         return work
-    return Call(work.function, work.args, work.kwargs, work.options, graph_task.name(), work.outputs)
+    name = graph_task.name()
+    return Call(work.function, work.args, work.kwargs, work.options, name, work.outputs, rules=work.rules)
 
 
 def _placed_nodes(

@@ -7,7 +7,7 @@ updates applied by the thread of the session.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from swarm.client.jobs.building.builder import JobBuilder
@@ -65,6 +65,19 @@ class FileGate(Protocol):
 
     def save_early(self) -> None:
         """Have each future settled as soon as its task has ended."""
+
+    def save_without(self, skipped: Collection[int], state: str, has_layers: bool) -> SwarmError | None:
+        """Save the files of an ended job, apart from those of some tasks."""
+
+
+class StateGate(Protocol):
+    """See `swarm.client.state.graph_watch.GraphWatch`."""
+
+    def holds(self, update: Update) -> bool:
+        """Return whether the outcomes in an update have to wait for the script."""
+
+    def take_over(self, updaters: frozenset[int]) -> None:
+        """Leave the rest of the graph to the script."""
 
 
 class Owner(Protocol):
@@ -164,6 +177,8 @@ class ClientJob(FutureSource):
         wants_progress: whether its subscription asks for the reports that become `news.report`.
         writes: what merges the files of its functions, and its short id; None until one may write.
         files: saves what the tasks of a graph write, and holds their outcomes back until then.
+        watch: holds them back if its script may have to go on with the graph.
+        graph_run: its `GraphRun`, if the user holds it as a graph.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
         engine: the connection of its mesh; None in a dry run.
         on_checkpoint: called with the scope of each checkpoint, in the session's thread.
@@ -198,6 +213,8 @@ class ClientJob(FutureSource):
         self.left_out: Final = LeftOut()
         self.error: SwarmError | None = None
         self.files: FileGate | None = None
+        self.watch: StateGate | None = None
+        self.graph_run: Any = None
         self.checkpoint_part = -1
         self.on_checkpoint: list[Callable[[Scope], object]] = []
         self._forgotten_count = 0
@@ -400,7 +417,11 @@ class ClientJob(FutureSource):
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
         gate = self.files or self.builder.files.returned
-        if gate is not None and gate.holds(Update(state, counts, completions, reason, is_whole)):
+        update = Update(state, counts, completions, reason, is_whole)
+        if self.watch is not None and self.watch.holds(update):
+            if not self._is_ended:
+                self.apply_update("running", counts, [], "", False)
+        elif gate is not None and gate.holds(update):
             self.apply_update("running", counts, [], reason, is_whole)
         else:
             self.apply_update(state, counts, completions, reason, is_whole)
@@ -412,9 +433,6 @@ class ClientJob(FutureSource):
         if not self.is_quiet():
             self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
         numbers = [number for number in counts if isinstance(number, int)]
-        task_count = self.builder.task_count()
-        if sum(numbers[1:3]) >= self.builder.run_count and not self.is_graph:
-            self.builder.guard.forget(task_count)
         for row in completions:
             self._on_completion(row)
         if len(numbers) < 4:
@@ -481,9 +499,10 @@ class ClientJob(FutureSource):
                     callback(task, attempt, stream, fresh)
 
     def _on_told(self, task: int, node: bytes, data: bytes) -> None:
-        """Take a row for this program, and end the job if it shows that results cannot be right."""
+        """Take a row for this program, and end the job if that fails."""
+        reason = ""
         try:
-            reason = self.builder.guard.take(task, data)
+            self.builder.guard.take(task, data)
         except Exception as cause:  # a filter or a handler of the program's has raised it
             reason = (
                 f"the program could not take a log record or a report of {self.task_name(task)!r}: {cause!r}"

@@ -14,6 +14,7 @@ from typing import Any, Final, cast
 from swarm.client.jobs.uncaught import HEADING_ATTRIBUTE, install_hook
 from swarm.core.errors import (
     AttemptsExhausted,
+    GraphError,
     SwarmError,
     TaskCancelled,
     TaskError,
@@ -46,6 +47,12 @@ class Cancelled(TaskCancelled, concurrent.futures.CancelledError):
     """What a cancelled future raises."""
 
 
+class SharedUpdates(GraphError):
+    """Unordered tasks have updated one file, and have to run one after another; `places` says which."""
+
+    places: frozenset[int]
+
+
 class _OwnClass(TaskFailed):
     """The first base of an error that has the class of its cause as the second."""
 
@@ -66,6 +73,12 @@ class _OwnClass(TaskFailed):
         return with_cause, self._parts
 
 
+def _text_of(failure: Failure, name: str, details: str) -> str:
+    if failure.is_for_script():
+        return f"task {name!r} needs a script that waits for its graph, since {failure.message}"
+    return f"task {name!r} failed{details}"
+
+
 def error_of(failure: Failure, name: str, node: str, origin: TaskError | None = None) -> TaskError:
     """Return the exception that a failure is raised as.
 
@@ -79,7 +92,7 @@ def error_of(failure: Failure, name: str, node: str, origin: TaskError | None = 
     message = ": ".join(filter(None, [failure.type_name, failure.message]))
     cause = load_exception(failure.pickled)
     hints = _hints(failure, message, node, cause)
-    text = f"task {name!r} failed{where}: {message}{hints}"
+    text = _text_of(failure, name, f"{where}: {message}{hints}")
     error: TaskFailed
     if failure.kind == ERROR_CANCELLED:
         return TaskCancelled(f"task {name!r} was cancelled")

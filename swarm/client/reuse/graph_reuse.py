@@ -41,7 +41,7 @@ from swarm.client.reuse.reports import print_plan, reuse_line
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.local_inputs import folder_until_exit
 from swarm.client.specs.sendable import readable
-from swarm.core.errors import GraphError, SwarmError
+from swarm.core.errors import SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.submitter import inherited_shell
 from swarm.exec.ipc.variables import (
@@ -187,7 +187,7 @@ class GraphReuse:
         If an earlier attempt of the script has submitted an equal graph, the job becomes that one instead.
 
         Raises:
-            GraphError: a name in `rerun` matches no task, or a reused task changes what another one reads.
+            GraphError: a name in `rerun` matches no task.
             SystemExit: the script was submitted with ``--dry-run``.
             SwarmError: the mesh is out of reach.
         """
@@ -279,8 +279,7 @@ class GraphReuse:
                 {specs[task].name: plan.reasons.get(task) for task in plan.open}
             )
         for task, report in plan.reports():
-            if why := job.builder.guard.take(expected.tasks[task], report):
-                raise GraphError(why)
+            job.builder.guard.take(expected.tasks[task], report)
         if self._is_dry:
             print_plan(plan, specs)
         else:

@@ -124,7 +124,7 @@ class Plan:
                 return {index: self._offers[index].run.task.outputs for index in needed & self._offers.keys()}
 
     def reports(self) -> list[tuple[int, bytes]]:
-        """Return the offered tasks that have changed the script's state, each with `Dependencies.report`."""
+        """Return the offered tasks that have reported to the script, each with `Dependencies.report`."""
         reports = {index: offer.run.task.dependencies.report for index, offer in self._offers.items()}
         return [(index, report) for index, report in reports.items() if report]
 

@@ -35,6 +35,7 @@ from swarm.serialization.serialize import FileOf, Reference, dump_value, functio
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
+    from swarm.state.script_state import CallRules
     from swarm.wire.job_part import TaskOptions
 
 Content: TypeAlias = "bytes | str | Reference"
@@ -70,6 +71,7 @@ class Call(_Work):
         name: for people.
         outputs: names of the values that the function returns, each a future of its own; none for one result.
         chosen: its options as they were written.
+        rules: those of a graph's node; None for any other call.
         future: of the submission, None before; it keeps the result wanted while the task is held.
     """
 
@@ -80,6 +82,7 @@ class Call(_Work):
     name: str
     outputs: tuple[str, ...] = ()
     chosen: Mapping[str, Any] = field(default_factory=dict)
+    rules: CallRules | None = None
     future: Future[Any] | None = field(default=None, init=False)
 
     def output_names(self) -> tuple[str, ...]:

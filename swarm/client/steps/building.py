@@ -143,6 +143,8 @@ class Steps:
             items = fan_out(task, work, order, self._files_for, item >= 0)
         futures = self._add_items(items, waits, item if is_command and takes_item(task, work) else -1)
         self._command_count += (len(futures) if item < 0 else _ITEMS_ASSUMED) if is_command else 0
+        if item < 0 and task.has_items() and self._job.is_graph:
+            builder.graph.commands[task.key] = [work for work, _ in items]
         if len(futures) == 1:
             return futures[0]
         builder.graph.fan_outs[task.key] = [future.task for future in futures]
@@ -151,6 +153,7 @@ class Steps:
         builder.next.tolerated = set()
         joined = builder.add_call(builtins.concat, tuple(futures), {}, make_options(), task.name())
         builder.graph.fan_outs[task.key].append(joined.task)
+        builder.graph.collectors[task.key, False] = joined.task
         return joined
 
     def finish(self) -> None:

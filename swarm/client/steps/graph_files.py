@@ -7,12 +7,13 @@ and its edges are checked. Only for a program that looks at single futures are t
 from __future__ import annotations
 
 import threading
+from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
 from swarm.client.jobs.job import FINAL_STATES, Update
-from swarm.client.jobs.task_errors import unsaved_error
+from swarm.client.jobs.task_errors import SharedUpdates, unsaved_error
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import completion_untrusted
 from swarm.wire.job_part import LEFT_OUT
@@ -44,6 +45,7 @@ class GraphFiles:
         self._is_eager = False
         self._is_saving = False
         self._has_ended = False
+        self._saving = threading.Lock()
 
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait; it is applied later then."""
@@ -74,11 +76,21 @@ class GraphFiles:
 
     def _save(self, count: int, state: str) -> None:
         """In a thread of its own: save the files, then have the first so many updates applied."""
-        try:
-            error = self._file_saver().save(state)
-        except Exception as cause:  # the program would wait for ever
-            error = unsaved_error(cause, str(self._job.meta["name"]), "the mesh", True)
+        error = self.save_without((), state, True)
         self._mesh.in_session(partial(self._release, count, bool(state), error))
+
+    def save_without(self, skipped: Collection[int], state: str, has_layers: bool) -> SwarmError | None:
+        """Save the files of all but some tasks, and return any error; not in the session's thread.
+
+        `state` is as for `FileSaver.save`, and `has_layers` is False if no task has written a file.
+        """
+        if not (has_layers or self._has_files or LEFT_OUT in self._job.meta or self._job.news.missed_data):
+            return None
+        try:
+            with self._saving:
+                return self._file_saver().save(state, skipped)
+        except Exception as cause:  # the program would wait for ever
+            return unsaved_error(cause, str(self._job.meta["name"]), "the mesh", True)
 
     def _file_saver(self) -> FileSaver:
         from swarm.client.steps.saving import FileSaver  # most graphs write no file
@@ -96,6 +108,8 @@ class GraphFiles:
             for update in updates:
                 self._job.apply_update(*update)
             self._save_if_due()
+        elif isinstance(error, SharedUpdates) and self._job.watch is not None:
+            self._job.watch.take_over(error.places)
         else:
             self._job.fail_with(error)
         self._mesh.engine.notify()

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.graph_plans import GraphPlan
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.own_folder import OwnFolder
+    from swarm.client.state.job_rules import JobRules
 
 LAYER_BYTES_MAX: Final = 32 * 1024 * 1024
 """If a script has written more, the tasks of its graph fetch from it what they open. Each graph would store
@@ -52,12 +53,13 @@ def add_graph_with_files(
     plan: GraphPlan,
     keep: Iterable[Hashable],
     defaults: Mapping[str, Any],
+    rules: JobRules,
 ) -> dict[Hashable, Future[Any]]:
     """Do `add_graph`, as steps if the mesh has a live workspace, or the program has its `own` folder."""
     workspace = environments.workspace_of(mesh.environment)
     live = workspace if workspace is not None and workspace.is_live else None
     if described(mesh.environment).working_dir or workspace is not live:
-        return add_graph(job, plan, keep, defaults)
+        return add_graph(job, plan, keep, defaults, None, rules)
     folder: Workspace | Path
     if own is not None and (live is None or live.root == own.root.resolve()):
         folder = own.root
@@ -66,7 +68,7 @@ def add_graph_with_files(
         folder = live
         job.meta["origins"] = environments.origins_of(live)
     else:
-        return add_graph(job, plan, keep, defaults)
+        return add_graph(job, plan, keep, defaults, None, rules)
     job.files = GraphFiles(mesh, job, folder)
     job.meta["has_workspace"] = True
     shell = _shell_for(mesh, job, defaults)
@@ -80,7 +82,7 @@ def add_graph_with_files(
         if live
         else contextlib.nullcontext()
     ):
-        return add_graph(job, plan, keep, defaults, steps)
+        return add_graph(job, plan, keep, defaults, steps, rules)
 
 
 def _shell_for(mesh: SendingSession, job: ClientJob, defaults: Mapping[str, Any]) -> Submitter:

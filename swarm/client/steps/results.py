@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import itertools
 from collections import Counter
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
@@ -111,8 +112,8 @@ class StepResults:
         changes = layers.layer_untrusted(source)
         return [one._replace(order=(files.place, one.order[1])) for one in changes] if is_stacked else changes
 
-    def graph_records(self, listing: Listing) -> list[StepRecord]:
-        """Return the records of all ended tasks of a graph, with their edges, for `missing_edges`."""
+    def graph_records(self, listing: Listing, skipped: Collection[int] = ()) -> list[StepRecord]:
+        """Return the records of a graph's ended tasks but some, with their edges, for `missing_edges`."""
         steps = {outputs[-1].place: outputs[-1] for outputs in listing if outputs[-1].step}
         found: dict[int, EndedTask] = {}
         for job, order_of in listing.orders():  # a retry comes before the job that it goes on from
@@ -128,7 +129,7 @@ class StepResults:
                         self._reused.add((job, task))
                     runs = self.records(steps[number]) if number in steps else []
                     runs = runs or self._parse(of_failure or rows_behind(own))
-                    placed = tuple([_placed(run, number, name, False) for run in runs])
+                    placed = tuple([_placed(run, number, name, False) for run in runs if task not in skipped])
                     found[number] = EndedTask(tuple(map(order_of, producers)), placed)
         numbered = [run for ended in found.values() for run in ended.runs if not run.is_stacked]
         return numbered or with_edges(found)

@@ -7,12 +7,13 @@ import functools
 import itertools
 import math
 import os
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, final
 
 from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say_line
-from swarm.client.jobs.task_errors import error_of
+from swarm.client.jobs.task_errors import SharedUpdates, error_of
 from swarm.client.management.control import report_fault
 from swarm.client.management.destinations import scope_of
 from swarm.client.management.misses import misses_of
@@ -42,7 +43,7 @@ from swarm.trees.originals import UNRELOCATED
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.edges import missing_edges, names_from_outside, why_unverified
+from swarm.workspace.steps.edges import missing_edges, names_from_outside, shared_updates, why_unverified
 from swarm.workspace.steps.layers import TAIL
 from swarm.workspace.tracing.builds import absent_here
 
@@ -70,19 +71,23 @@ class FileSaver:
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(self._mesh)
         self._submitted_at = cast("float", job.meta.get("submitted_at", 0.0))
+        self._has_script = job.watch is not None
+        self._skipped: Collection[int] = ()
         self._faults: list[str] = []
         self._saved_tasks: set[str] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
 
-    def save(self, state: str) -> SwarmError | None:
+    def save(self, state: str, skipped: Collection[int] = ()) -> SwarmError | None:
         """Save the files of the tasks that have finished since the last call.
 
         Args:
             state: in which the job has ended, "" while it runs.
+            skipped: the tasks that do not count.
 
         Returns:
             Any error about a missing edge or program.
         """
+        self._skipped = skipped
         listing = list_results(self._mesh, self._job)[1]
         while True:
             try:
@@ -95,8 +100,12 @@ class FileSaver:
     def _save(self, listing: Listing, state: str) -> SwarmError | None:
         steps = self._steps(listing)
         # Until the end, it is not known which steps are unordered.
-        records = self._results.graph_records(listing) if state else []
+        records = self._results.graph_records(listing, self._skipped) if state else []
         for edge in missing_edges(records):
+            if self._has_script and (places := shared_updates(records)):
+                updates = SharedUpdates(str(edge))
+                updates.places = places
+                return updates
             report_fault(self._mesh, self._job, f"missing edge: {edge}")
             return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
         if UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
@@ -146,7 +155,9 @@ class FileSaver:
             current.own_work.ended.append(found)
 
     def _steps(self, listing: Listing) -> list[Result]:
-        return [outputs[-1] for outputs in listing if outputs[-1].step]
+        return [
+            outputs[-1] for outputs in listing if outputs[-1].step and outputs[-1].task not in self._skipped
+        ]
 
     def _save_new(self, steps: list[Result]) -> None:
         new = [step for step in steps if step.save_key not in self._saved_tasks]

@@ -48,6 +48,8 @@ NO_WORKSPACE_VARIABLE: Final = "SWARM_NO_WORKSPACE"
 """Marks the environment of calls that are to do without the workspace of their session."""
 IN_PLACE_VARIABLE: Final = "SWARM_IN_PLACE"
 """Set for a script whose files are to be saved in place: a task of it fails rather than lose a file."""
+IN_PROCESS_VARIABLE: Final = "SWARM_IN_PROCESS"
+"""With "1", `swarm.connect` runs graphs in the script's own process."""
 RECORDS_VARIABLE: Final = "SWARM_RECORDS"
 """In the environment of a submitted script's graph, whose functions then leave records: a digest of its
 packages, its job, so that no other shares their executors, and the name of its file; with spaces between."""

@@ -49,8 +49,7 @@ from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
 from swarm.state.generators import may_have_generator
-from swarm.state.global_watch import ATOMS
-from swarm.wire.facts import Failure, Output, digest_of
+from swarm.wire.facts import Failure, Output, digest_of, needs_script
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
     ENCODING_PICKLE,
@@ -64,9 +63,6 @@ from swarm.workspace.file_return import FileReturn
 
 _KEYS_SHOWN_MAX: Final = 8
 _SURPLUS_MAX: Final = 10_000
-_WATCHED_CALLS: Final = 2
-_WATCHED_INPUTS: Final = 8
-"""Comparing an input takes up to two milliseconds, and a function that changes one mostly does so always."""
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
 _FEW: Final = 100
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
@@ -141,17 +137,21 @@ class PythonRunner:
                 sliced = (
                     _Sliced(name, payload, OutputWriter(self._store, stem)) if payload[-1:] < b"\2" else None
                 )
-                result = self._call(loaded, payload, given, name, output_count, sliced)
+                try:
+                    result = self._call(loaded, payload, given, name, output_count, sliced)
+                finally:  # what a failed call has changed would stay in a local run too
+                    if self._state.is_of_user:
+                        self._state.after_call(attempt)
                 if unread.failures and (why := unread.take(attempt)) and self._state.is_of_user:
                     raise wrong_result(sendable(f"in {name!r}, {why}"[:MESSAGE_SIZE_MAX]))
-                if self._state.is_of_user:
-                    self._state.after_call(attempt)
                 if settle is not None:
                     settle(None)
                 if sliced is None:
                     outputs, has_staged = self._outputs_of(result, loaded.call, attempt, output_count)
                 else:
                     outputs, has_staged = [result.to_wire()], sliced.has_staged
+            except AttemptFailed as error:
+                raise self._for_script(error) from None
             finally:
                 if given is not None:
                     given.close()
@@ -163,6 +163,12 @@ class PythonRunner:
             self._report_lost_file(loaded.function, name, left)
         return outputs
 
+    def _for_script(self, error: AttemptFailed) -> AttemptFailed:
+        """Return an error as it is, unless it is that of a result which could stay in the script."""
+        if self._state.is_checked and error.failure.type_name.endswith(SerializationError.__name__):
+            return AttemptFailed(needs_script(error.failure.message))
+        return error
+
     def _on_forked(self) -> None:
         self._is_forked = True
 
@@ -171,8 +177,8 @@ class PythonRunner:
         self._job = f"{job}."
 
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
-        if self._state.drawn:
-            self._state.undo_draws()
+        if self._state.draws.started:
+            self._state.draws.undo()
         try:
             loaded = self._functions.load(function)
             self._is_with_caller = bool(loaded.folder)
@@ -191,6 +197,8 @@ class PythonRunner:
                 raise AttemptFailed(node_failure(sendable(why))) from None
         if loaded.is_new:
             loaded.is_new = False
+            if not self._state.is_checked:
+                loaded.remember()
             self._on_loaded()
         return loaded
 
@@ -212,11 +220,8 @@ class PythonRunner:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         if is_of_user:
-            is_flat = given is None or (not kwargs and ATOMS.issuperset(map(type, args)))
-            has_generator = given and not is_flat and given.may_have_generator(payload)
-            self._state.before_call(
-                loaded, (args, kwargs) if has_generator else None, given.watched if given else None
-            )
+            has_generator = given is not None and may_have_generator(payload)
+            self._state.before_call(loaded, name, payload, args, kwargs, has_generator)
         self._functions.before_call()
         try:
             result = loaded.call(*args, **kwargs)
@@ -329,19 +334,15 @@ class _Arguments:
         inputs: of the task.
         function: its globals and classes stay as they are, whatever an input has in them: the task that made
             it may have been sent while they had other values.
-
-    Attributes:
-        watched: some values of inputs by their positions, if the call is to be checked for changes to them.
     """
 
-    __slots__ = ("_folder", "_function", "files", "inputs", "namespaces", "watched")
+    __slots__ = ("_folder", "_function", "files", "inputs", "namespaces")
 
     def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
         self.inputs = inputs
         self._function = function
         self.namespaces = Namespaces(function.namespaces)
         self.files: InputFiles | None = None
-        self.watched: dict[int, object] | None = None
         self._folder: contextlib.ExitStack | None = None
 
     def close(self) -> None:
@@ -351,21 +352,12 @@ class _Arguments:
 
     def load_all(self, payload: bytes, is_of_user: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return (args, kwargs); raises whatever their unpickling raises."""
-        if is_of_user and self._function.call_count < _WATCHED_CALLS:
-            self.watched = {}
         token = AS_ARGUMENT.set(is_of_user)
         try:
             with self.namespaces:
                 return load_call(payload, self._load if self.inputs or self._function.parts else None)
         finally:
             AS_ARGUMENT.reset(token)
-
-    def may_have_generator(self, payload: bytes) -> bool:
-        """Return False if the pickles of the arguments show that no random generator is among them."""
-        for given in self.inputs:
-            if given.encoding != ENCODING_PICKLE or given.data is None or _GLOBAL_OPCODE in given.data:
-                return True
-        return may_have_generator(payload) or bool(self.inputs and self._function.parts)
 
     def close_files(self) -> None:
         """Remove the files among the arguments."""
@@ -379,10 +371,7 @@ class _Arguments:
                 return part_of(self._function.parts, which)
             given = self.inputs[which]
             small = given.encoding == ENCODING_PICKLE and given.data  # a task may have thousands of these
-            value = pickle.loads(small) if small else given.load()
-            if self.watched is not None and len(self.watched) < _WATCHED_INPUTS:
-                self.watched[which] = value
-            return value
+            return pickle.loads(small) if small else given.load()
         if len(which) == 3:
             return GroupValues(self.inputs[which[0] : which[0] + which[1]], self._load_member)
         index, is_writable = which

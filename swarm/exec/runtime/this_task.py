@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -16,6 +17,8 @@ from swarm.exec.runtime.current import current
 
 RESOURCES_VARIABLE: Final = "SWARM_RESOURCES"
 """In the environment of a task that holds units of resources: which, as ``gpu=0,1 licence=3``."""
+IN_SCRIPT: Final[ContextVar[Attempt | None]] = ContextVar("in_script", default=None)
+"""The task that a script is running in its own process."""
 
 
 @final
@@ -85,7 +88,7 @@ def this_task() -> RunningTask:
     """
     if current.attempt is not None:
         current.attempt.was_asked = True
-    return RunningTask(current.attempt)
+    return RunningTask(IN_SCRIPT.get() or current.attempt)
 
 
 def is_in_task() -> bool:

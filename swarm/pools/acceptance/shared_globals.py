@@ -18,8 +18,7 @@ from swarm.state.global_uses import (
     own_modules,
     possible_readers,
 )
-from swarm.state.global_watch import Changes, Variable
-from swarm.state.slots import shown
+from swarm.state.global_watch import Changes, Variable, shown
 
 
 @final

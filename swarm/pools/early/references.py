@@ -11,7 +11,6 @@ import functools
 import hashlib
 import marshal
 import os
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -23,6 +22,7 @@ from swarm.pools.options import is_submitted, options
 from swarm.pools.recording.store import home_folder, save_cached
 from swarm.pools.summary import account
 from swarm.state import object_graph
+from swarm.state.references import new_reference
 
 if TYPE_CHECKING:
     from swarm.adapter.files import Workspace
@@ -43,16 +43,14 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
             if all([object_graph.stamp_of(file) == stamp for file, stamp in stamps.items()]):
                 os.utime(path)
                 return bytes(graph)
-    command = [sys.executable, "-P", object_graph.__file__]
-    done = subprocess.run(command, input=marshal.dumps(order), capture_output=True, check=False)
-    if done.returncode or not done.stdout:
-        raise NeedsClient(
-            f"its packages cannot be imported again: {done.stderr.decode(errors='replace')[-200:]}"
-        )
+    try:
+        written = new_reference(modules, imported)
+    except ImportError as error:
+        raise NeedsClient(str(error)) from None
     if path and path == _path_for(workspace, order):
         with contextlib.suppress(OSError):
-            save_cached(path, checksum(done.stdout) + done.stdout, _CACHED_MAX)
-    _, graph, cpu_s = marshal.loads(done.stdout)  # noqa: S302 - likewise
+            save_cached(path, checksum(written) + written, _CACHED_MAX)
+    _, graph, cpu_s = marshal.loads(written)  # noqa: S302 - likewise
     account.spent_s += cpu_s
     return bytes(graph)
 

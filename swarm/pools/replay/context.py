@@ -10,8 +10,8 @@ from swarm.adapter.fingerprints import WITHOUT_GLOBALS, Fingerprints, is_of_pyth
 from swarm.adapter.workers import Image, ImageWriter, Name, own_modules
 from swarm.pools.sharing import CACHED_FUNCTION
 from swarm.pools.snapshot.layers import LayerWriter
-from swarm.pools.snapshot.libraries.changes import find
 from swarm.state.generators import is_shared_generator
+from swarm.state.library_changes import find
 from swarm.state.object_graph import STATE, package_of
 
 if TYPE_CHECKING:

@@ -16,13 +16,6 @@ def is_kernel() -> bool:
     return hasattr(current_shell(), "kernel")
 
 
-def shell_packages() -> set[str]:
-    """Return the packages that the shell and its kernel consist of."""
-    shell = current_shell()
-    kinds = [*type(shell).__mro__, *type(getattr(shell, "kernel", None)).__mro__]
-    return {kind.__module__.partition(".")[0] for kind in kinds} - sys.stdlib_module_names
-
-
 def context_for_cells() -> Any:
     """Return the context of `fork` where the default is a fork server, which knows no cell; else None."""
     is_server = current_shell() is not None and multiprocessing.get_start_method() == "forkserver"

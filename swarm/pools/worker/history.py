@@ -13,12 +13,12 @@ from typing import Any, Final, NamedTuple, final
 from swarm.adapter import confinement
 from swarm.adapter.traces import NodeFile, programs_of, uses_packages
 from swarm.pools.sharing import CACHED_FUNCTION, digest_of, is_immutable
-from swarm.pools.snapshot.libraries.changes import Change, find, states_at
 from swarm.pools.worker.generators import Generators
 from swarm.pools.worker.imports import Imports
 from swarm.pools.worker.state import globals_digest
 from swarm.state.generators import is_shared_generator
 from swarm.state.global_watch import unbound
+from swarm.state.library_changes import Change, find, states_at
 from swarm.state.object_graph import STATE, package_of
 
 _FREE_S: Final = 2.0

@@ -707,6 +707,8 @@ class Job:
         self._end(task, FAILED, failure)
         if may_lack_edge(failure) and not self.meta.has_numbered_steps:
             self.fails_whole = False  # an edge may be missing, and only the other tasks can show which
+        if failure.is_for_script() and not self.meta.is_alone:
+            self.fails_whole = False  # the script goes on from what the other tasks make
         if self.fails_whole and not self.end.reason:
             self.end.explain(f"task {task.spec.name} failed: {failure.summary()}")
             self._cancel_rest()

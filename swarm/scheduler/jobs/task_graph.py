@@ -90,6 +90,8 @@ def dependency_failure(needed: Task) -> Failure:
     kind, fate = ERROR_DEPENDENCY, "failed"
     if needed.state == CANCELLED or cause in (ERROR_CANCELLED, ERROR_DEPENDENCY_CANCELLED):
         kind, fate = ERROR_DEPENDENCY_CANCELLED, "was cancelled"
+    elif needed.failure is not None and needed.failure.is_for_script():  # which no task tolerates
+        kind, fate = ERROR_DEPENDENCY_CANCELLED, "is left to the script"
     pickled = b"" if needed.failure is None else needed.failure.pickled
     passed_on = pickled if len(pickled) <= PASSED_ON_BYTES_MAX else b""
     return Failure(kind, "", f"not run: it needs {needed.spec.name}, which {fate}", "", passed_on)

@@ -179,6 +179,12 @@ class Requests:
                     job.history.pool_times = times
             else:
                 job.client.items = counts
+                record = self._records.record(job.job)
+                if record is not None and record.ended and not job.meta.is_session:  # its script has gone on
+                    self._records.add_summary(job.job, {"items": list(counts)})
+                    self._records.spread_intent(
+                        job.job, INTENT_END, record.ended, list(job.replicas.holdings)
+                    )
         return (True, None)
 
     def answer_saved(self, asked: Request, now: float) -> Answer:

@@ -412,11 +412,13 @@ class JobRecords:
         self._effects.extend([Message(node, JOB_INTENT, fields) for node in holders if node != self._me])
 
     def add_summary(self, job: JobId, summary: dict[str, object]) -> None:
-        """Keep the summary of an ended job; it travels with the end. Only a `FAULT` is added later."""
+        """Keep the summary of an ended job; it travels with the end. What only its client knows follows."""
         record = self._records.get(job)
         if record is None or not summary:
             return
-        if not record.summary or (FAULT in summary and FAULT not in record.summary):
+        if not record.summary or any(
+            [key in summary and key not in record.summary for key in (FAULT, "items")]
+        ):
             record.summary = {**summary, **record.summary}
             self._effects.append(Persist(TABLE_INTENTS, job + SUMMARY_KEY, pack(record.summary), False))
 

@@ -109,6 +109,28 @@ def missing_edges(records: Iterable[StepRecord]) -> list[MissingEdge]:
     return list(found.values())
 
 
+def shared_updates(records: Iterable[StepRecord]) -> frozenset[int]:
+    """Return the places of the runs that conflict only in that each reads and updates one file or folder.
+
+    Any order of them is right. The set is empty if there is any other conflict.
+    """
+    places = set[int]()
+    for edge in _Graph(records).conflicts():
+        if not (_updates(edge.user, edge.file) and _updates(edge.writer, edge.file)):
+            return frozenset()
+        places.update([edge.user.order[0], edge.writer.order[0]])
+    return frozenset(places)
+
+
+def _updates(run: StepRecord, name: str) -> bool:
+    """Return whether what a run leaves at a name, or beside it, may follow from what it has found there."""
+    folder = posixpath.dirname(name)
+    written = [one for one in (*run.changes, *run.claimed) if posixpath.dirname(one) == folder]
+    if name in run.claimed or (name in written and (name in run.seen or name in run.begun)):
+        return True
+    return bool(written) and (folder or ".") in run.listed
+
+
 def why_unverified(runs: list[StepRecord]) -> str:
     """Name an untraced run that may have needed the files of an unordered one, "" if there is none."""
     untraced = [one for one in runs if one.is_checked and not (one.of_node or one.is_serial)]

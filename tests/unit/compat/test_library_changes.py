@@ -9,7 +9,7 @@ from types import MappingProxyType
 
 import pytest
 
-from swarm.pools.snapshot.libraries import changes
+from swarm.state import library_changes as changes
 from swarm.state.object_graph import Graph, label_of
 
 SOURCE = """

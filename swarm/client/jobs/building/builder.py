@@ -78,6 +78,7 @@ from swarm.serialization.sent_modules import SENT, sending
 from swarm.serialization.serialize import Reference, dump_plain_call, dump_value, no_input, stable_digest
 from swarm.serialization.source.python_needs import stricter_python
 from swarm.state.generators import may_have_generator
+from swarm.state.script_state import NO_RULES, CallRules
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.fan_outs import TEMPLATE_TAG
@@ -102,6 +103,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.signing import JobSigner
+    from swarm.client.state.future_draws import FutureDraws
     from swarm.workspace.project import Workspace
 
 _FULL_LOOK_S: Final = 0.02
@@ -129,7 +131,7 @@ class JobBuilder:
         keys: by which a script that runs again knows its tasks; None outside of submitted scripts.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
-        guard: judges what they do to the state of this program.
+        guard: takes what they tell this program.
         groups: its groups, and the tasks that write slices.
         link, files, setup, next, graph, names, pending, recording, retention: see their classes.
     """
@@ -160,9 +162,8 @@ class JobBuilder:
 
         # From a call to a task
         self.graph: Final = GraphNodes()
-        self.guard: Final = StateGuard(
-            self.graph.nodes, self.graph.fan_outs, self.task_name, self.template_of
-        )
+        self.guard: Final = StateGuard()
+        self._draws: FutureDraws | None = None
         self.setup: Final = TaskSetup(surroundings, files, self._make_environments, self._lock)
         self.next: Final = NextTasks(may_slice=is_session)
         self.keys: TaskKeys | None = None
@@ -309,11 +310,12 @@ class JobBuilder:
         outputs: tuple[str, ...] = (),
         needs: tuple[tuple[int, int], ...] = (),
         batch: Batch | None = None,
+        rules: CallRules | None = None,
     ) -> Future[Any]:
         """Add a call and return its future.
 
         Args:
-            function, args, kwargs, options, name, outputs: as of a `Call`; pickled before this returns.
+            function, args, kwargs, options, name, outputs, rules: as of a `Call`; pickled at once.
             needs: (task, output) of inputs that are only waited for.
             batch: of the submission, if that has many calls.
 
@@ -329,19 +331,23 @@ class JobBuilder:
         modules = following and following.modules
         if (environment or modules) and (sent := setup.sent_modules(environment)) is not SENT.get():
             with sending(sent):
-                return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
+                return self.add_call(function, args, kwargs, options, name, outputs, needs, batch, rules)
         name = name if name.isascii() else checked_text(name, "the name")
         function = function.function if isinstance(function, Preset) else function
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
             args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
         args, kwargs = with_named_passwords(function, args, kwargs)
-        data, python, is_constant, has_functions, state = self.snapshots.take(function, outputs, batch)
+        data, python, is_constant, has_functions, state, has_generator = self.snapshots.take(
+            function, outputs, batch
+        )
         if data is None:  # as an argument it may have futures, in its closure or wherever
             args = (function, *args)
-            return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
-        if state is not self._state or function is not self.guard.last:
-            self._follow_state(function, state)
+            rules = rules and rules.behind_function()
+            return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch, rules)
+        if state is not self._state:
+            self._follow_state(state)
+        has_rules = state.has_seeds or has_generator if rules is None else rules is not NO_RULES
         values = (*args, *kwargs.values()) if kwargs else args
         shared = self.snapshots.shared()
         shared.note_call(values)
@@ -355,13 +361,12 @@ class JobBuilder:
         is_not_plain = not _REFERENCES.isdisjoint(map(type, values)) or shared.has_large(values)
         plain = None if is_not_plain else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
-        given: Sequence[object] = ()  # the inputs that are arguments
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, values)
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             options = pinned_to_python(options, python) if python else options
             if (last := setup.last_call) is not None and last.given is options and last.function is data:
-                if GLOBAL_OPCODE not in plain and time.monotonic() < last.fresh_until_s:
+                if not has_rules and GLOBAL_OPCODE not in plain and time.monotonic() < last.fresh_until_s:
                     return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), call, True)
             inputs, payload = None, plain
         else:
@@ -375,7 +380,6 @@ class JobBuilder:
                 READS.reset(token)
             options = with_reads(options, reads) if reads else options
             data, python = (data, python) if sharing is None else sharing.snapshot[:2]
-            given = inputs.sources.copy()
             for need in needs:
                 inputs.add(need)
             if python or in_args:
@@ -384,21 +388,40 @@ class JobBuilder:
         followed = setup.followed(options, cast(Data, data), payload, inputs)
         if following and following.modules != modules:  # what they define now travels by name
             self.snapshots.forget(batch)
-            return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
-        self._follow_state(function, state, (args, kwargs) if may_have_generator(payload) else None)
-        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
-        self.guard.add_inputs(future.task, given)
+            return self.add_call(function, args, kwargs, options, name, outputs, needs, batch, rules)
+        given = (args, kwargs) if may_have_generator(payload) else None
+        may_draw = rules is None and state.is_of_user and (has_rules or given is not None)
+        pickled = data if has_generator else None
+        rules, held = self._rules_of_draws(function, pickled, given) if may_draw else (rules, None)
+        whole = rules.added_to(payload) if rules else payload
+        future = self._add(KIND_PYTHON, name, data, whole, inputs, followed, outputs, call)
+        self._hold_generators(future, held)
         setup.last_call = None if inputs or GLOBAL_OPCODE in payload else PlainCall(data, options, followed)
         return future
 
-    def _follow_state(self, function: object, state: Captured, arguments: object = None) -> None:
+    def _hold_generators(self, future: Future[Any], held: list[Any] | None) -> None:
+        if held and self._draws is not None:
+            self._draws.hold(future, held)
+
+    def _follow_state(self, state: Captured) -> None:
         """Keep the next task from the executors of other programs if its state is the user's."""
         if state.is_of_user:
-            self.guard.add(self.task_count(), function, arguments)
+            self.guard.is_used = True
             self.setup.make_exclusive()
-        else:
-            self.guard.add_other(self.task_count())
         self._state = state
+
+    def _rules_of_draws(
+        self, function: object, pickled: object, given: object
+    ) -> tuple[CallRules, list[Any]]:
+        """Return what `FutureDraws.rules_for` does, for a call that is no node of a graph."""
+        if self.snapshots.rules.is_graph:  # its name may be that of another
+            return CallRules(salt=b"%d" % self.run_count), []
+        from swarm.client.state.future_draws import FutureDraws  # few programs need it
+
+        with self._lock:
+            self._draws = draws = self._draws or FutureDraws(self.guard)
+        self._owner.on_read = draws.catch_up
+        return draws.rules_for(function, pickled, given)
 
     def _trailer(self, outputs: tuple[str, ...], options: TaskOptions) -> bytes:
         """Return what asks for a call's outputs as slices, b"" if they stay separate objects."""
@@ -921,13 +944,11 @@ class JobBuilder:
         self.pending.append(index, pending)
         return index
 
-    def model_of(
-        self, index: int, function: object, source_count: int, keywords: tuple[str, ...]
-    ) -> Model | None:
+    def model_of(self, index: int, source_count: int, keywords: tuple[str, ...]) -> Model | None:
         """Return the call that was added last as a model for others, None if each needs all checks.
 
         Args:
-            index, function: of that call.
+            index: of that call.
             source_count, keywords: how many of its arguments are results, and the names of the last ones.
         """
         if self.retention.is_checkpointed or self.files.returned is not None or self.next.tolerated:
@@ -942,13 +963,13 @@ class JobBuilder:
         calls = None if self.keys is None else self.keys.like_last(source_count, keywords)
         if self.keys is not None and calls is None:
             return None
-        return Model(task, source_count, function, self._state, calls)
+        return Model(task, source_count, self._state, calls)
 
     def add_like(self, model: Model, name: str, arguments: Arguments) -> Future[Any]:
         """Add a call of a model's form (`call_forms`) and return its future; raises as :meth:`add_call`."""
         name = name if name.isascii() else checked_text(name, "the name")
-        if model.state is not self._state or model.function is not self.guard.last:
-            self._follow_state(model.function, model.state)
+        if model.state is not self._state:
+            self._follow_state(model.state)
         known, sources = model.task, arguments.sources
         task = PendingTask(
             KIND_PYTHON,
@@ -964,7 +985,6 @@ class JobBuilder:
         with self._lock:
             future: Future[Any] = Future(self._owner, self._append(task, key=key))
             self._table.register(future)
-        self.guard.add_inputs(future.index, [(source, 0) for source in sources])
         if self.pending.is_full():
             self.link.wake()
             self._wait_for_room()
@@ -983,7 +1003,15 @@ class JobBuilder:
             future = self._add_program(replace(task, options=options), needs)
         else:
             future = self.add_call(
-                task.function, task.args, task.kwargs, options, task.name, task.outputs, needs, batch
+                task.function,
+                task.args,
+                task.kwargs,
+                options,
+                task.name,
+                task.outputs,
+                needs,
+                batch,
+                task.rules,
             )
         task.future = future
         return future
@@ -998,7 +1026,6 @@ class JobBuilder:
             options = self.setup.inside(
                 options, self.setup.following.for_program(options.environment or self.setup.environment)
             )
-        self.guard.add_other(self.task_count())
         return self._add(kind, program.name, None, content, inputs, options, names)
 
 

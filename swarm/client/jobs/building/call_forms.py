@@ -123,7 +123,7 @@ class CallForms:
         nodes = [edge.source for edge in task.edges]
         if len(results) != len(nodes) or not all([one.node in nodes and not one.output for one in results]):
             return None
-        model = self._builder.model_of(future.index, built.function, len(results), tuple(named))
+        model = self._builder.model_of(future.index, len(results), tuple(named))
         if model is None:
             return None
         order = [nodes.index(result.node) for result in results]

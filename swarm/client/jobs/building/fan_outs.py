@@ -219,6 +219,7 @@ class GraphFanOuts:
             self._collectors[node, is_tolerant] = self._builder.add_call(
                 column.collect, args, {}, _OPTIONS, name
             )
+            self._builder.graph.collectors[node, is_tolerant] = self._collectors[node, is_tolerant].task
         return self._collectors[node, is_tolerant]
 
     def _stand_for(self, node: Hashable, task: int) -> None:
@@ -281,6 +282,7 @@ class GraphFanOuts:
         split = builder.add_call(
             function, (*args, task.name()), {}, _OPTIONS, name, numbered(SPLIT_OUTPUTS), waits
         ).task
+        builder.graph.splits[task.key] = split
         options = changed(_OPTIONS, tags=(TEMPLATE_TAG,))
         root = builder.add_template(f"the list of {task.name()}", ROOT_MARK, (split, TABLE), options)
         return _Items(task.key, split, root)

@@ -17,13 +17,12 @@ class Model(NamedTuple):
     Attributes:
         task: the one that was checked.
         source_count: how many of its inputs are arguments; the others belong to its environment.
-        function, state: as they were pickled.
+        state: as it was pickled.
         calls: gives the digests for their keys, None in a job without keys.
     """
 
     task: PendingTask
     source_count: int
-    function: object
     state: Captured
     calls: SimilarCalls | None
 

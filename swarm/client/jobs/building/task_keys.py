@@ -38,6 +38,7 @@ from swarm.serialization.serialize import (
     stable_fingerprints,
 )
 from swarm.serialization.stand_ins import Called
+from swarm.state.script_state import packed_rules
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.wire.fan_outs import TEMPLATE_TAG
@@ -200,6 +201,8 @@ class TaskKeys:
         ]
         if not call and function and self._of_modules:
             work = [work, self._of_modules]
+        if call and (rules := packed_rules(task.payload)):
+            work = [work, rules]
         needs = sorted([self._of_source(source) for source in sources if isinstance(source, tuple)])
         self._last_files = files
         return self._of_work(task, work, needs, names, files)

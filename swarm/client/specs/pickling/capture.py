@@ -12,6 +12,7 @@ import random
 import sys
 import time
 import warnings
+from collections.abc import Mapping
 from types import ModuleType
 from typing import Any, Final, NamedTuple, final
 
@@ -23,8 +24,8 @@ from swarm.state import generators
 from swarm.state.cells import current_shell
 from swarm.state.loggers import LoggerState, logger_states
 from swarm.state.object_graph import OF_THE_PROCESS, package_of
-from swarm.state.script_state import ScriptState
-from swarm.state.settings import LIBRARIES, Values, read_filters
+from swarm.state.script_state import GraphRules, ScriptState
+from swarm.state.settings import LIBRARIES, WITHOUT_OTHER_STATE, Values, read_filters
 from swarm.state.statements import Program
 
 _ASSIGNED: Final = ""
@@ -32,6 +33,7 @@ _ASSIGNED: Final = ""
 _ALL: Final = frozenset([*LIBRARIES, "random", "warnings", generators.TORCH, _ASSIGNED])
 _FRESH_S: Final = 0.005
 """For so long, only the libraries that the program itself imports are read again: tiny tasks would pay."""
+_SPARED: Final = WITHOUT_OTHER_STATE | {""}
 _SENT_ATTRIBUTES: Final = ("level", "baseFilename")
 """Of a handler. Its others may hold a password."""
 
@@ -44,12 +46,30 @@ class Captured:
         data: its pickle.
         counted: its digest for the keys of tasks; empty if nothing in it can change a result.
         is_of_user: as in the state.
+        has_seeds: whether that has any.
     """
 
-    def __init__(self, data: bytes = b"", counted: tuple[bytes, ...] = (), is_of_user: bool = False) -> None:
+    def __init__(
+        self,
+        data: bytes = b"",
+        counted: tuple[bytes, ...] = (),
+        is_of_user: bool = False,
+        has_seeds: bool = False,
+    ) -> None:
+        self.has_seeds: Final = has_seeds
         self.data: Final = data
         self.counted: Final = counted
         self.is_of_user: Final = is_of_user
+
+    def with_rules(self, rules: GraphRules) -> Captured:
+        """Return the same with those of a job behind it."""
+        if called := _source().called:
+            from swarm.client.specs.pickling.libraries import library_changes  # it is slow to import
+
+            rules = rules._replace(libraries=library_changes(called))
+        counted = (repr(rules[2:]).encode(),) if any(rules[2:]) else ()
+        data = self.data + pickle.dumps(tuple(rules), PROTOCOL)
+        return Captured(data, self.counted + counted, self.is_of_user, self.has_seeds)
 
 
 NO_STATE: Final = Captured()
@@ -63,6 +83,7 @@ class _Source(NamedTuple):
         has_seed: whether it calls any function of a library with "seed" in its name.
         may_seed, does_seed: whether `random.seed` is among those, and has certainly run.
         targets: the module and the path of each attribute of a library that it assigns.
+        called: the packages of which it calls something without using the result.
     """
 
     packages: frozenset[str]
@@ -70,6 +91,7 @@ class _Source(NamedTuple):
     may_seed: bool
     does_seed: bool
     targets: list[tuple[str, str]]
+    called: list[str]
 
 
 class _Values(NamedTuple):
@@ -149,6 +171,11 @@ def _values(packages: frozenset[str]) -> _Values:
     return values
 
 
+def seeded_generators() -> list[Any]:
+    """Return the generators of modules that the program has seeded."""
+    return list(map(generators.shared_generator, _seeds(_ALL)))
+
+
 def _seeds(packages: frozenset[str]) -> dict[str, Any]:
     seeds = {}
     if "random" in packages and _is_seeded():
@@ -170,7 +197,7 @@ def _source() -> _Source:
 @functools.lru_cache(1)
 def _read_source(_module_count: int, _cell: int) -> _Source:
     if is_in_task():  # its script is not here
-        return _Source(_ALL, False, False, False, [])
+        return _Source(_ALL, False, False, False, [], [])
     program = Program(is_whole=True)
     certain, possible = [
         [program.resolve(call.func, scope) for call, scope in calls if call.args or call.keywords]
@@ -190,14 +217,28 @@ def _read_source(_module_count: int, _cell: int) -> _Source:
     packages = (
         _ALL & (program.imports | ({_ASSIGNED} if targets else set())) if "swarm" in program.imports else _ALL
     )
-    return _Source(packages, has_seed, random.seed in possible, random.seed in certain, sorted(targets))
+    called = sorted({_package_called(program, *one) for one in program.certain + program.possible} - _SPARED)
+    return _Source(
+        packages, has_seed, random.seed in possible, random.seed in certain, sorted(targets), called
+    )
+
+
+def _package_called(program: Program, call: ast.Call, scope: Mapping[str, Any]) -> str:
+    """Return the package from which the program has imported what it calls, "" for none."""
+    if program.resolve(call.func, scope) is None:
+        return ""
+    start = scope[ast.unparse(call.func).partition(".")[0]]
+    origin = start.__name__ if isinstance(start, ModuleType) else program.sources[id(start)]
+    return package_of(origin.partition(" import ")[0])
 
 
 def _is_seeded() -> bool:
     """Return whether the program has seeded `random`, which keeps no sign of that once it has been used."""
     source = _source()
-    if source.does_seed or not source.has_seed:
-        return source.does_seed or generators.is_seeded(generators.shared_generator("random"))
+    if source.does_seed or generators.is_seeded(generators.shared_generator("random")):
+        return True
+    if not source.has_seed:
+        return False
     if generators.is_unused(state := random.getstate()):
         return generators.has_small_seed(state)
     return source.may_seed or any(["random" in known.values.seeds for known in _last.values()])
@@ -237,4 +278,4 @@ def _captured(values: _Values, is_of_user: bool, is_attended: bool) -> Captured:
                 counted.append((module, path, value))
     data = pickle.dumps(state, PROTOCOL)
     digests = (stable_digest(counted, no_input) or data,) if counted else ()
-    return Captured(data, digests, is_of_user)
+    return Captured(data, digests, is_of_user, bool(values.seeds))

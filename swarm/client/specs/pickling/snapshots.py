@@ -22,7 +22,6 @@ from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import SENT, SentModules, assignments
 from swarm.serialization.serialize import (
     ALL_PARTS,
-    PROTOCOL,
     ReferenceInside,
     dump_call,
     dump_function,
@@ -33,12 +32,13 @@ from swarm.serialization.serialize import (
     with_folder,
     with_state,
 )
+from swarm.state.generators import may_have_generator
+from swarm.state.script_state import GraphRules
 from swarm.wire.messages import ENCODING_PICKLE
 
 if TYPE_CHECKING:
     from swarm.serialization.caching.witness import Witness
     from swarm.serialization.shared_parts import Objects
-    from swarm.state.global_watch import Variable
 
 CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the pickles that are kept for functions which are submitted again unchanged."""
@@ -64,6 +64,7 @@ class Snapshot(NamedTuple):
         is_constant: nothing in it can be changed in place.
         has_functions: whether, if so, functions that travel by value are in it.
         state: that of the script, which is behind it in `data`.
+        has_generator: False if no random generator is in it.
     """
 
     data: Data | None
@@ -71,6 +72,7 @@ class Snapshot(NamedTuple):
     is_constant: bool = False
     has_functions: bool = False
     state: Captured = NO_STATE
+    has_generator: bool = False
 
 
 class Sharing(NamedTuple):
@@ -192,6 +194,7 @@ class Snapshots:
     Attributes:
         shows_output: whether what tasks print appears here, so that they may print log records too.
         is_attended: as in `ScriptState`.
+        rules: of the job; set before the first function is taken.
     """
 
     def __init__(self, shows_output: bool = False, is_attended: bool = True) -> None:
@@ -199,8 +202,8 @@ class Snapshots:
         self.is_attended = is_attended
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
-        self._forbidden: dict[int, tuple[dict[Variable, str], dict[Variable, str]]] = {}  # by `_code_id`
-        self._restricted: dict[tuple[int, Captured], Captured] = {}
+        self.rules = GraphRules()
+        self._with_rules = (NO_STATE, NO_STATE)  # the last state, and what is sent for it
         self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
         self._shared: dict[SentModules | None, SharedArguments] | None = None
 
@@ -268,29 +271,15 @@ class Snapshots:
             taken.sharing = Sharing(Snapshot(data, python), whole.parts, ids)
         return taken.sharing
 
-    def forbid(self, function: object, unchanged: dict[Variable, str], undrawn: dict[Variable, str]) -> None:
-        """Add to those fields of the `ScriptState` for all functions with the same code."""
-        if unchanged or undrawn:
-            changes, draws = self._forbidden.setdefault(_code_id(_innermost(function)), ({}, {}))
-            changes.update(unchanged)
-            draws.update(undrawn)
-
-    def _with_forbidden(self, state: Captured, code: int) -> Captured:
-        if (code, state) not in self._restricted:
-            unchanged, undrawn = self._forbidden[code]
-            whole = pickle.loads(state.data)._replace(unchanged=unchanged, undrawn=undrawn)
-            data = pickle.dumps(whole, PROTOCOL)
-            self._restricted[code, state] = Captured(data, state.counted, True)
-        return self._restricted[code, state]
-
     def _setting(self, function: Any) -> _Setting:
         if type(function) is not FunctionType:
             function = _innermost(function)
         module = str(getattr(function, "__module__", ""))
         if not module.startswith("swarm."):
             state = capture(True, self.is_attended)
-            if self._forbidden and (code := _code_id(function)) in self._forbidden:
-                state = self._with_forbidden(state, code)
+            if (last := self._with_rules)[0] is not state:
+                last = self._with_rules = state, state.with_rules(self.rules)
+            state = last[1]
         elif self.shows_output and not module.startswith("swarm.pools."):  # which bring a state of their own
             state = capture(False, False)
         else:
@@ -327,7 +316,8 @@ class Snapshots:
         except ReferenceInside:
             return Snapshot(None, "")
         data = Data(_completed(content, setting), ENCODING_PICKLE, name)
-        snapshot = Snapshot(data, python, content.endswith(_END_OF_NAME), False, setting[0])
+        is_named = content.endswith(_END_OF_NAME)
+        snapshot = Snapshot(data, python, is_named, False, setting[0], may_have_generator(content))
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:
@@ -358,10 +348,6 @@ def _is_closure(function: Any) -> bool:
 
 def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callable[..., Any]:
     return Labelled(function, outputs) if outputs and outputs != numbered(len(outputs)) else function
-
-
-def _code_id(function: object) -> int:
-    return id(getattr(function, "__code__", function))
 
 
 def _innermost(function: object) -> object:

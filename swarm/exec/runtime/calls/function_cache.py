@@ -23,13 +23,14 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
 from swarm.serialization import sent_modules
 from swarm.serialization.caching.fingerprint import is_importable, is_outside_script, script_fingerprint
-from swarm.serialization.caching.witness import witness_of
+from swarm.serialization.caching.witness import Witness, witness_of
 from swarm.serialization.labels import Labelled
 from swarm.serialization.modules.local_modules import later_modules
 from swarm.serialization.namespaces import Namespaces, put_back
 from swarm.serialization.serialize import load_function_and_state, split_folder
 from swarm.serialization.shared_parts import WithParts
 from swarm.state.generators import may_have_generator
+from swarm.state.variables import Variable, kind_of
 
 JOBS_MAX: Final = 3
 """Jobs whose functions stay loaded: an executor is not told when one ends."""
@@ -56,7 +57,12 @@ class LoadedFunction:
         of_modules: those of its classes that belong to modules which can be imported.
         size: what it counts for in the cache, in bytes.
         is_new: whether it has not been called yet.
-        generators, has_variables, call_count: what `TaskState` has found out about it, and counts.
+        kind: is equal for the closures and bound methods of one function.
+        sources: its generators, None while they are not known.
+        watched: set while `TaskChecks` compares it after each call, so that it need not be before.
+        exempt: the variables in which that lets calls keep something.
+        has_noted_libraries: whether `LibraryVariables` knows its modules.
+        told: what its calls have reported.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -70,14 +76,23 @@ class LoadedFunction:
         self.call: Callable[..., Any] = whole.func if isinstance(whole, WithParts) else whole
         self.parts = whole.parts if isinstance(whole, WithParts) else []
         self.function = self.call.function if isinstance(self.call, Labelled) else self.call
-        self.is_new = self.has_variables = True
-        self.generators: dict[Any, Any] | None = None if may_have_generator(data) else {}
-        self.call_count = 0
+        self.is_new = True
+        self.kind = kind_of(self.function)
+        self.sources: list[Any] | None = None if may_have_generator(data) else []
+        self.watched: Any = None
+        self.exempt: list[Variable] = []
+        self.has_noted_libraries = False
+        self.told: set[str] = set()
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self.of_modules = [kind for kind in self._members if is_importable(kind)]
-        self._fingerprint = script_fingerprint(whole)
-        self._witness = witness_of(whole, is_outside_script)
+        self._fingerprint: bytes | None = None
+        self._witness: Witness | None = None
+
+    def remember(self) -> None:
+        """Note how it is, before its first call."""
+        self._fingerprint = script_fingerprint(self._whole)
+        self._witness = witness_of(self._whole, is_outside_script)
 
     def reset(self) -> bool:
         """Put back what was in its classes; return whether it is as it was submitted then."""
@@ -85,7 +100,7 @@ class LoadedFunction:
             return False
         for kind in self._members:
             put_back(kind, self._members[kind])
-        if self._witness is not None and self._witness.holds(self.call):
+        if self.watched is not None or (self._witness is not None and self._witness.holds(self.call)):
             return True
         return self._fingerprint is not None and script_fingerprint(self._whole) == self._fingerprint
 
@@ -172,6 +187,17 @@ class FunctionCache:
         loaded = job.functions[digest] = LoadedFunction(data)
         job.size += loaded.size
         return loaded
+
+    def start_afresh(self, loaded: LoadedFunction, with_modules: bool) -> None:
+        """Have a function that a call has changed loaded again, and perhaps the project's modules too."""
+        loaded.reset()
+        for digest, other in list(self.job.functions.items()):
+            if with_modules or other is loaded:
+                self._drop(digest)
+        if with_modules:
+            _take_modules(self.project)
+            self._modules = (0, [])
+            sent_modules.forget_late_modules()
 
     def project_modules(self) -> list[ModuleType]:
         """Return the modules of the project that the present job has imported."""

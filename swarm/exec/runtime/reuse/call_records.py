@@ -29,6 +29,7 @@ from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.listing_order import look_for_module
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
 from swarm.exec.runtime.reuse.client_data import first_unsent
+from swarm.exec.runtime.reuse.library_variables import LibraryVariables
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.recording import HAS_EFFECT, Places, dependencies_of
 from swarm.exec.runtime.reuse.script_environment import package_version
@@ -87,6 +88,7 @@ class CallRecords:
         self._uses = PythonUses(tree, functools.partial(tree.untraced, self._after_import))
         self._read_as_data: set[str] = set()  # modules that count by their files, and not by the tasks' keys
         self._caches = weakref.WeakKeyDictionary[Any, None]()
+        self._libraries = LibraryVariables(functions)
         self._has_state = False
         self._has_imported = False
         self._was_stored = False
@@ -159,6 +161,7 @@ class CallRecords:
         """Keep what importing a function and its arguments has used apart from what the call itself uses."""
         if self._has_imported or self._imports != _imports_now():
             self._take_record(is_import=True)
+        self._libraries.before_call()
 
     def _after_import(self) -> None:
         """Take new modules as they are now, so that only what the call puts into them counts as stored."""
@@ -184,6 +187,7 @@ class CallRecords:
             return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.file_return.is_layer)
         has_stored = self._tree.untraced(self._has_stored) or self._was_stored
+        has_stored = has_stored or (bool(direct) and not is_import and self._libraries.have_changed())
         for inner in itertools.chain(*current.own_work.ended):
             record = _joined(record, _as_part_of(record, inner), may_disagree=True)
             own = _joined(own, _as_part_of(own, inner), may_disagree=True) if has_stored else own
@@ -302,7 +306,8 @@ class CallRecords:
             caches = [item for _, item in script_objects(loaded.call).values() if type(item) is _CACHED]
             # Those of other functions stay among the roots, so that a change of function changes nothing.
             self._caches.update(dict.fromkeys([*caches, *loaded.of_modules]))
-        before, self._state = self._state, self._reachable(list(self._caches), is_importing)
+        kept = [one.now() for known in self._functions.job.functions.values() for one in known.exempt]
+        before, self._state = self._state, self._reachable([*self._caches, *kept], is_importing)
         variables, self._variables = self._variables, _user_variables()
         if variables != self._variables:
             return True

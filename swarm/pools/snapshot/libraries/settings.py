@@ -17,11 +17,11 @@ from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.adapter.workers import Image, Pickled, dump_named, own_modules
 from swarm.pools.calls import NeedsClient
-from swarm.pools.snapshot.libraries import changes
-from swarm.pools.snapshot.libraries.changes import Change, Path
 from swarm.pools.snapshot.libraries.compiled_classes import reduce_compiled
 from swarm.pools.snapshot.libraries.native_calls import NativeCall, native_calls
-from swarm.pools.snapshot.shell import shell_packages
+from swarm.state import library_changes as changes
+from swarm.state.cells import shell_packages
+from swarm.state.library_changes import Change, Path
 from swarm.state.object_graph import (
     OF_THE_PROCESS,
     STATE,
@@ -239,14 +239,7 @@ class Libraries:
 
     def _used_by(self, package: str) -> set[str]:
         """Return the packages that a package has imported, as far as its variables show."""
-        homes = set()
-        for name in [name for name in sys.modules.copy() if package_of(name) == package]:
-            for value in list(variables_of(sys.modules[name]).values()):
-                if (kind := type(value)) is FunctionType or kind is type:
-                    homes.add(value.__module__)
-                elif kind is ModuleType:
-                    homes.add(vars(value).get("__name__"))
-        return set(map(package_of, homes)) & self._modules.keys()
+        return changes.used_by(package) & self._modules.keys()
 
 
 def _is_package(name: str) -> bool:

@@ -112,7 +112,12 @@ def take_failure(
     is_unloadable = failure.kind == ERROR_FUNCTION and task.spec.options.is_process
     if _had_other_inputs(job, task, completion, failure):
         is_over = False
-    elif failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY) or is_unloadable or task.spec.options.pin:
+    elif (
+        failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY)
+        or is_unloadable
+        or task.spec.options.pin
+        or failure.is_for_script()
+    ):
         is_over = True
     elif failure.is_unmet_need() and _may_move_on(task, completion.node, failure, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]

@@ -30,6 +30,12 @@ OLD, NEW = b"o" * JOB_ID_SIZE, b"n" * JOB_ID_SIZE
 PARENT = "abcd"
 
 
+@pytest.fixture(autouse=True)
+def unseeded(monkeypatch):
+    """Other tests seed this process, whose calls are then numbered across both lives."""
+    monkeypatch.setattr("swarm.client.specs.pickling.capture._seeds", lambda _packages: {})
+
+
 def first_life(*words: str) -> list[bytes]:
     """Return the digests of what a first life submits."""
     job = ClientJob(OLD, {}, FakeOwner())

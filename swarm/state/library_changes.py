@@ -14,8 +14,7 @@ from collections import OrderedDict, deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from swarm.pools.snapshot.shell import shell_packages
-from swarm.state.cells import current_shell
+from swarm.state.cells import current_shell, shell_packages
 from swarm.state.object_graph import (
     CONTEXT,
     OF_THE_PROCESS,
@@ -128,6 +127,18 @@ def _is_local(value: Any) -> bool:
     return package not in sys.stdlib_module_names and (
         package in OF_THE_PROCESS or package in shell_packages()
     )
+
+
+def used_by(package: str) -> set[str]:
+    """Return the packages that a package has imported, as far as its variables show."""
+    homes = set()
+    for name in [name for name in sys.modules.copy() if package_of(name) == package]:
+        for value in list(variables_of(sys.modules[name]).values()):
+            if (kind := type(value)) is types.FunctionType or kind is type:
+                homes.add(value.__module__)
+            elif kind is types.ModuleType:
+                homes.add(vars(value).get("__name__"))
+    return set(map(package_of, homes))
 
 
 def find(path: Path) -> Any:
