@@ -22,6 +22,7 @@ from swarm.results.reports import Report
 from swarm.results.save_log import BEGUN, EXTENDED, Fact, Writer, append_subject
 from swarm.results.sources import Conflict, Doubt, Place, SaveRules, Source
 from swarm.results.staging import naming
+from swarm.trees.descriptors import reading
 from swarm.trees.hard_links import link_or_copy
 from swarm.trees.layout import PARENT
 from swarm.trees.originals import DELETED, NEW_MODE, Original
@@ -469,7 +470,9 @@ class Decisions:
         with open(change.content, "rb") as part:
             if has_begun and not is_empty:
                 table = action.content if action and not present.status.st_size else present.path
-                self._report.fault(change.name, repeated_header(change.name, table, part.read(HEAD_BYTES)))
+                with reading(table) as file:
+                    head = file.read(HEAD_BYTES)
+                self._report.fault(change.name, repeated_header(change.name, head, part.read(HEAD_BYTES)))
             if action is not None and has_content:
                 part.seek(found.size)
                 with open(action.content, "ab") as earlier:

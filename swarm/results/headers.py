@@ -9,20 +9,14 @@ import re
 from pathlib import PurePosixPath
 from typing import Final
 
-from swarm.trees.descriptors import reading
-
 HEAD_BYTES: Final = 16 * 1024
 _SEPARATOR: Final = re.compile(rb"[,;|]|\s+")
 
 
-def repeated_header(name: str, content: str, addition: bytes) -> str:
-    """Return the complaint if what is appended to a table begins with its header, else ""; raises OSError.
-
-    `content` is the path of a file that begins as the table does.
-    """
+def repeated_header(name: str, head: bytes, addition: bytes) -> str:
+    """Return the complaint if what is appended to a table begins with the header in its `head`, else ""."""
     table = PurePosixPath(name)
-    with reading(content) as file:
-        old = file.read(HEAD_BYTES).splitlines()
+    old = head[:HEAD_BYTES].splitlines()
     new = addition[:HEAD_BYTES].splitlines()
     if min(len(old), len(new)) < 2 or old[0] != new[0] or new[0] == new[1]:
         return ""

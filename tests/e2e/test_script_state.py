@@ -490,7 +490,11 @@ def test_what_the_script_has_registered_with_a_library_arrives(run, form):
 
 
 def test_an_object_that_a_module_makes_on_import_is_made_again_on_the_node(run):
-    source = "from db import link\nprint(chain(lambda: link.execute('select 2').fetchone()))"
+    source = """
+    from db import link
+    mesh = mesh and swarm.connect()  # with the modules that are imported by now
+    print(chain(lambda: link.execute("select 2").fetchone()))
+    """
     told = assert_as_local(run, source, "graph", db="import sqlite3\nlink = sqlite3.connect(':memory:')")
     assert "runs in this script" not in told
 
@@ -510,21 +514,24 @@ def test_a_file_whose_content_a_library_keeps_counts_for_later_tasks(run, tmp_pa
 
 
 @pytest.mark.gate
-def test_unordered_tasks_that_update_one_file_run_one_after_another(run, tmp_path):
+@pytest.mark.parametrize("form", ["graph", "submit"])
+def test_unordered_tasks_that_update_one_file_run_one_after_another(run, form):
     source = """
     import sqlite3
     def add(number):
         with open("table.csv", "a") as table:
             table.write("name\\n" * (table.tell() == 0) + f"{number}\\n")
+    def insert(number):
         database = sqlite3.connect("rows.db", isolation_level=None)
         database.execute("create table if not exists rows (number)")
         database.execute("insert into rows values (?)", [number])
         database.close()
-    apart(*[functools.partial(add, number) for number in range(3)])
+    for function in (add, insert):
+        apart(*[functools.partial(function, number) for number in range(3)])
     total = sqlite3.connect("rows.db").execute("select sum(number) from rows").fetchone()
     print(sorted(open("table.csv")), total)
     """
-    ran = run(source, "graph")
+    ran = run(source, form)
     assert ran.stdout == "['0\\n', '1\\n', '2\\n', 'name\\n'] (3,)\n", ran.stderr
 
 

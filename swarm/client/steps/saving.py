@@ -7,6 +7,7 @@ import functools
 import itertools
 import math
 import os
+from collections import Counter
 from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, final
@@ -36,6 +37,7 @@ from swarm.exec.ipc.variables import (
 from swarm.exec.runtime.current import current
 from swarm.home.directory import known_home
 from swarm.results.doubts import standing_doubt
+from swarm.results.headers import repeated_header
 from swarm.results.layers import save_in_copy
 from swarm.results.saver import Saver
 from swarm.results.sources import Place, SaveRules, Source
@@ -103,11 +105,11 @@ class FileSaver:
         records = self._results.graph_records(listing, self._skipped) if state else []
         for edge in missing_edges(records):
             if self._has_script and (places := shared_updates(records)):
-                updates = SharedUpdates(str(edge))
-                updates.places = places
-                return updates
+                return _shared(str(edge), places)
             report_fault(self._mesh, self._job, f"missing edge: {edge}")
             return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
+        if self._has_script and (error := self._repeated_header(steps, records)):
+            return error
         if UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
             return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
         if self._is_of_task:
@@ -126,6 +128,21 @@ class FileSaver:
             return error
         with contextlib.suppress(SwarmError, TimeoutError):  # its layers merely stay for longer
             self._mesh.call("fetched", {"job": self._job, "files": True}, ASK_TIMEOUT_S)
+        return None
+
+    def _repeated_header(self, steps: list[Result], records: list[StepRecord]) -> SharedUpdates | None:
+        """Return an error for the tasks that have each found one table empty, and have begun it."""
+        appended = Counter([name for run in records for name, one in run.changes.items() if one[0] == TAIL])
+        if max(appended.values(), default=0) < 2 or self._saved_tasks:
+            return None
+        for name, parts in layers.histories(itertools.chain(*self._results.changes(steps))).items():
+            tails = [part for part in parts if part.kind == TAIL and part.size]
+            heads = (next(part.pieces()) for part in tails)
+            first = next(heads, b"") if len(tails) > 1 else b""
+            if first and (
+                why := next(filter(None, (repeated_header(name, first, one) for one in heads)), "")
+            ):
+                return _shared(why, frozenset([part.order[0] for part in tails]))
         return None
 
     def _missed_error(self, listing: Listing) -> SwarmError | None:
@@ -219,3 +236,9 @@ class FileSaver:
 
 def _layer_of(step: Result) -> tuple[int, int]:
     return step.task, step.output
+
+
+def _shared(message: str, places: frozenset[int]) -> SharedUpdates:
+    updates = SharedUpdates(message)
+    updates.places = places
+    return updates
