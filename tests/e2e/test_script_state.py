@@ -326,6 +326,29 @@ def test_the_items_of_a_fan_out_share_a_counter(run, items):
     assert (ran.returncode, ran.stdout) == (0, "[1, 2] 2\n"), ran.stderr
 
 
+@pytest.mark.gate
+@pytest.mark.parametrize("form", ["graph", "submit"])
+def test_the_files_and_results_of_other_tasks_survive_many_that_need_the_script(run, form):
+    source = """
+    import pathlib
+    COUNT = 0
+    def count(_):
+        global COUNT
+        COUNT += 1
+        return int(pathlib.Path("unit").read_text())
+    graph = networkx.DiGraph()
+    graph.add_node("items", task=lambda: pathlib.Path("unit").write_text("2") and [*range(1500)])
+    graph.add_node("count", task=count)
+    graph.add_node("total", task=lambda counts: sum(counts))
+    graph.add_edge("items", "count", each=True)
+    graph.add_edge("count", "total")
+    print(mesh.run_graph(graph).result(), COUNT)
+    """
+    ran = run(source, form)
+    assert (ran.returncode, ran.stdout) == (0, "3000 1500\n"), ran.stderr
+    assert "cancelled" not in ran.stderr
+
+
 def test_a_command_reads_no_variable_of_the_function_before_it(run):
     source = """
     SEEN = []

@@ -13,12 +13,15 @@ from swarm.client.state.job_rules import JobRules
 from swarm.client.state.verdicts import Verdict, judge
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.messages import ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
 
 if TYPE_CHECKING:
     import networkx
 
     from swarm.state.script_state import Report
+
+_RETURNED_MAX: Final = 100
+"""After so many tasks have been left to the script, the job is given up: each takes a round trip."""
 
 
 @final
@@ -57,6 +60,8 @@ class GraphWatch:
         self._is_released = False
         self._is_doubtful = False
         self._is_stopping = False
+        self._is_cut = False
+        self._returned_count = 0
         self._report_count = 0
         self._starts: Final = Counter[bytes]()
         self._seeded: Final = set[str]()
@@ -68,8 +73,11 @@ class GraphWatch:
             return False
         for row in [row for row in update.completions if type(row) is list and row[5:6] == [None]]:
             completion = completion_untrusted(row)
-            self.failures[completion.task] = completion
-            self._needs_script |= completion.failure is not None and completion.failure.is_for_script()
+            if completion.failure is not None and completion.failure.is_for_script():
+                self._needs_script = True
+                self._returned_count += completion.task not in self.failures
+            if not (self._is_cut and completion.failure and completion.failure.kind == ERROR_CANCELLED):
+                self.failures[completion.task] = completion
         if len(self.job.builder.guard.reports) != self._report_count:
             self._take_reports()
         if not (self._needs_script or self._is_doubtful):
@@ -78,9 +86,9 @@ class GraphWatch:
             return True
         if update.state not in FINAL_STATES:
             self._held.append(update)
-            self._stop_after_failure()
+            self._stop_if_futile()
             return True
-        if update.state != "cancelled" and (self._needs_script or self.verdict().invalid):
+        if (update.state != "cancelled" or self._is_cut) and (self._needs_script or self.verdict().invalid):
             self.take_over(frozenset())
             return True
         self._is_released = True
@@ -107,11 +115,13 @@ class GraphWatch:
         self._is_doubtful |= not self._seeded.isdisjoint(self._drawn)
         self._report_count = len(reports)
 
-    def _stop_after_failure(self) -> None:
-        """End the job at a task's own failure, as the leader no longer does once a task needs the script."""
-        if self._is_stopping or self.job.meta["on_error"] != "fail" or not self.failures:
+    def _stop_if_futile(self) -> None:
+        """Cancel the job if too many tasks come back, or in the leader's place at a task's own failure."""
+        if self._is_stopping or not self._needs_script:
             return
-        if any(map(is_own_failure, self.failures.values())) and self._needs_script:
+        has_failed = self.job.meta["on_error"] == "fail" and any(map(is_own_failure, self.failures.values()))
+        self._is_cut = not has_failed and self._returned_count >= _RETURNED_MAX
+        if has_failed or self._is_cut:
             self._is_stopping = True
             with contextlib.suppress(SwarmError):
                 self.job.mesh.engine.session.call("cancel", {"job": self.job.job}, lambda _answer: None)
