@@ -151,11 +151,11 @@ def test_executor_rule_fires(text: str) -> None:
 
 
 def test_root_names_rule_fires() -> None:
-    names = [f"n{number}" for number in range(27)]
+    names = [f"n{number}" for number in range(28)]
     assert tidy_rules.check_root_names("a.py", f"__all__ = {names}") == [
-        "a.py: 27 names in __all__, a package offers at most 26"
+        "a.py: 28 names in __all__, a package offers at most 27"
     ]
-    assert tidy_rules.check_root_names("a.py", f"__all__ = {names[:26]}") == []
+    assert tidy_rules.check_root_names("a.py", f"__all__ = {names[:27]}") == []
 
 
 @pytest.mark.parametrize(

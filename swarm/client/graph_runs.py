@@ -162,7 +162,10 @@ class GraphRun:
 
     def _note_moved(self) -> None:
         if self._moved is None and not self.job.is_finished():
-            found = {watch: (watch.rebound(), watch.mutated()) for watch in self.sharing.all_watches()}
+            found = {
+                watch: (watch.rebound(), list(filter(watch.is_steady, watch.mutated())))
+                for watch in self.sharing.all_watches()
+            }
             self._moved = {watch: changes for watch, changes in found.items() if any(changes)}
 
     def _end_with(self, error: SwarmError) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import dis
 import inspect
+import re
 import sys
 from collections.abc import Iterator
 from types import CodeType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, Final
 
 from cloudpickle import cloudpickle as tracking
 
@@ -16,11 +17,16 @@ from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.modules.needed_modules import DYNAMIC, LAZY, OPTIONAL, is_foreign, needs_of_code
 from swarm.serialization.sent_modules import LATE, SENT
 
+_QUERIES: Final = frozenset(["eval", "execute", "query", "sql"])
+
 
 def overlooked_variables(function: FunctionType, seen: dict[str, Any]) -> dict[str, Any]:
     """Return the global variables that must travel with a function beside those that were `seen`."""
     known = function.__globals__
     found = {name: known[name] for name in _names_in_classes(function.__code__) if name in known}
+    for word in _words_in_queries(function.__code__):
+        if (name := word.lstrip("@")) in known and (word != name or _is_table(known[name])):
+            found[name] = known[name]
     if asks_for_subclasses(function.__code__):
         around = known.get(function.__qualname__.partition(".")[0])
         for kind in (around, *seen.values()):
@@ -46,7 +52,23 @@ def late_modules(function: FunctionType) -> dict[str, ModuleType]:
 
 def has_overlooked(code: CodeType) -> bool:
     """Return whether :func:`overlooked_variables` may find more for some code than its names tell."""
-    return asks_for_subclasses(code) or any(map(is_foreign, needs_of_code(code, "package")))
+    has_late_import = any(map(is_foreign, needs_of_code(code, "package")))
+    return asks_for_subclasses(code) or has_late_import or any(_words_in_queries(code))
+
+
+def _words_in_queries(code: CodeType) -> Iterator[str]:
+    """Yield those by which a library may look up a variable, as DuckDB does and pandas for ``@limit``."""
+    is_query = not _QUERIES.isdisjoint(code.co_names)
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _words_in_queries(constant)
+        elif is_query and isinstance(constant, str):
+            has_sql = "duckdb" in sys.modules or "polars" in sys.modules
+            yield from re.findall(r"@?\w+" if has_sql else r"(?<![\w.:])@\w+", constant)
+
+
+def _is_table(value: object) -> bool:
+    return type(value).__module__.partition(".")[0] in ("pandas", "polars", "pyarrow")
 
 
 def global_names(code: CodeType) -> tuple[str, ...]:

@@ -27,6 +27,8 @@ CACHED: Final = type(functools.cache(len))
 DEFINITIONS: Final = (FunctionType, type, ModuleType, CACHED)
 _OF_EACH_WORKER: Final = ("logging.", "tqdm.", "threading.", "swarm.", "IPython.", "ipykernel.")
 """The modules of log handlers, progress bars and the like."""
+_PROPERTY_CACHES: Final = {"networkx": ["__networkx_cache__"], "pandas": ["_cache"]}
+"""Where some packages keep the values of their cached properties."""
 _LARGE_BYTES: Final = 1 << 20
 _KEY: Final = blake2b(digest_size=32).digest()
 
@@ -201,7 +203,7 @@ def _traits_of(kind: Any) -> _Traits:
 @functools.lru_cache(4096)
 def cached_attributes(kind: Any) -> frozenset[str]:
     """Return the attributes in which the instances of a class only keep what a property has computed."""
-    found = {"__networkx_cache__"} if kind.__module__.startswith("networkx.") else set()
+    found = {*_PROPERTY_CACHES.get(str(kind.__module__).partition(".")[0], ())}
     for base in kind.__mro__:
         for name, member in vars(base).items():
             is_descriptor = hasattr(type(member), "__get__") and not hasattr(type(member), "__set__")

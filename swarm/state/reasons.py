@@ -10,7 +10,7 @@ _CHANGING: Final = "it changes "
 
 def changing(label: str) -> str:
     """Return the reason for a task that changes a variable, with the cure."""
-    cure = f"if each worker may have its own, declare that with swarm.per_worker({label!r})"
+    cure = f"if that is only a cache, declare it with swarm.per_worker({label!r})"
     return f"{_CHANGING}{label!r}; {cure}"
 
 

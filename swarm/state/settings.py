@@ -231,7 +231,7 @@ def apply_filters(filters: list[Filter], modules: Mapping[str, object] = sys.mod
 
 WITHOUT_OTHER_STATE: Final = OF_THE_PROCESS.union(
     LIBRARIES,
-    """builtins dotenv IPython joblib json math networkx pathlib pickle posix pprint pytest random scipy
-    seaborn shutil time torch traceback trio unittest""".split(),  # noqa: SIM905 - shorter
+    """builtins dotenv hypothesis IPython joblib json math networkx pathlib pickle posix pprint pytest
+    random scipy seaborn shutil time torch traceback trio unittest""".split(),  # noqa: SIM905 - shorter
 )
 """Calls of these packages change nothing that a task sees, apart from what a `ScriptState` has."""

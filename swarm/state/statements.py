@@ -65,6 +65,14 @@ class Program:
         start = resolve(first, scope)
         return resolve(node, scope) if isinstance(start, ModuleType) or id(start) in self.sources else None
 
+    def package_called(self, call: ast.Call, scope: Mapping[str, Any]) -> str:
+        """Return the package from which the program has imported what it calls, "" for none."""
+        if self.resolve(call.func, scope) is None:
+            return ""
+        start = scope[ast.unparse(call.func).partition(".")[0]]
+        origin = start.__name__ if isinstance(start, ModuleType) else self.sources[id(start)]
+        return package_of(origin.partition(" import ")[0])
+
     def _index(self, tree: ast.Module, variables: Mapping[str, Any]) -> None:
         imported: dict[str, Any] = {}
         scope = {**variables}

@@ -189,6 +189,10 @@ class VariableWatch:
         variables = [(self._variables[key], digest) for key, digest in self._mutable.items()]
         return [one for one, digest in variables if self._digest_of(one.value) != digest]
 
+    def is_steady(self, variable: Variable) -> bool:
+        """Return False if looking at a variable changes it, as with a figure, which counts its pickles."""
+        return self._digest_of(variable.value) == self._digest_of(variable.value)
+
     def _bindings(self) -> list[object]:
         return [*itertools.chain.from_iterable(self._views), *map(Variable.now, self._single)]
 

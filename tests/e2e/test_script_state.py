@@ -512,6 +512,29 @@ def test_what_the_script_has_registered_with_a_library_arrives(run, form):
     assert "runs in this script" not in assert_as_local(run, source, form)
 
 
+def test_a_task_whose_pickle_cannot_be_loaded_runs_in_the_script(run):
+    source = """
+    class Font:
+        def __reduce__(self): return open, ("/no/such/font",)
+    FONT = Font()
+    print(chain(int, lambda: type(FONT).__name__, float))
+    """
+    assert "cannot be loaded" in assert_as_local(run, source, "graph")
+
+
+@pytest.mark.slow
+def test_the_open_figure_of_the_script_and_a_variable_in_a_query_reach_their_tasks(run):
+    source = """
+    import pandas
+    from matplotlib import pyplot
+    LIMIT, (_, axes) = 1, pyplot.subplots()
+    def draw(): return len(axes.plot([1, 2]))
+    def count(): return len(pyplot.gca().lines)
+    print(chain(lambda: len(pandas.DataFrame({"a": [1, 2]}).query("a > @LIMIT"))), chain(draw, count))
+    """
+    assert_as_local(run, source, "graph")
+
+
 def test_an_object_that_a_module_makes_on_import_is_made_again_on_the_node(run):
     source = """
     from db import link

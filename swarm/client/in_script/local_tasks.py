@@ -14,12 +14,13 @@ from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.pickling.capture import seeded_generators
 from swarm.client.specs.tasks import Call, Program
 from swarm.client.state.sharing import Sharing, own_modules
-from swarm.exec.runtime.failures import AttemptFailed
+from swarm.core.errors import SwarmError
+from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.state import generators
 from swarm.state.declarations import declared, is_among
 from swarm.state.process_watch import ProcessWatch
 from swarm.state.variables import VariableWatch, held_by, named_arguments
-from swarm.wire.messages import INLINE_SIZE_MAX
+from swarm.wire.messages import ERROR_FUNCTION, INLINE_SIZE_MAX
 
 
 @final
@@ -54,7 +55,7 @@ class LocalTasks:
                 elif unit.work is None:
                     self._units.end(unit, [])
                 else:
-                    work = self.inputs.for_script(unit, scratch)
+                    work = self._loaded(unit, scratch)
                     with contextlib.ExitStack() as stack:
                         if unit.role is Role.TASK and isinstance(work, Call):
                             stack.enter_context(self._seeding() if may_seed else self._streams(unit))
@@ -67,6 +68,15 @@ class LocalTasks:
         for source in unit.sources.values():
             release(source)
         return changed
+
+    def _loaded(self, unit: Unit, scratch: Scratch) -> Call | Program:
+        try:
+            return self.inputs.for_script(unit, scratch)
+        except (AttemptFailed, SwarmError):
+            raise
+        except Exception as error:  # unpickling runs the user's code
+            prefix = f"the arguments of {unit.name!r} cannot be loaded: "
+            raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix)) from None
 
     @contextlib.contextmanager
     def _streams(self, unit: Unit) -> Iterator[None]:

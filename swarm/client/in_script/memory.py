@@ -21,6 +21,8 @@ from swarm.state.reasons import label_in
 
 DRAWS: Final = "it draws"
 """Stands in place of a reason for a function that draws behind another."""
+BOUND: Final = "."
+"""Follows the reason of a function that changes the state on nodes although it does not in the script."""
 FOLDER: Final = "changing-functions"
 _FUNCTIONS_MAX: Final = 200
 _SCRIPTS_MAX: Final = 100

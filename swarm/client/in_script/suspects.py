@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from typing import Final, final
 
@@ -30,8 +31,11 @@ class Suspects:
         self._sharing: Final = sharing
         known = {kind: why for kind, why in memory.remembered().items() if kind in sharing.kinds()}
         self._drawers: Final = {kind for kind, why in known.items() if why == memory.DRAWS}
-        self._suspects: Final = {kind: why for kind, why in known.items() if is_change(why)}
-        self._bound: Final[dict[str, str]] = {}
+        self._bound: Final = {kind: why[:-1] for kind, why in known.items() if why.endswith(memory.BOUND)}
+        self._suspects: Final = {
+            kind: why for kind, why in known.items() if is_change(why) and kind not in self._bound
+        }
+        self._cleared: Final = set[str]()
         self._single: Final[dict[Unit, str]] = {}
         self._runs: Final = Counter[str]()
         self._strikes: Final = Counter[str]()
@@ -63,13 +67,14 @@ class Suspects:
             memory.remember(kind, reason)
         elif changed is not None:
             del self._suspects[kind]
+            self._cleared.add(kind)
             if self._runs[kind] == 1:
                 memory.remember(kind, "")
             if not (unit.returns or kind in self._bound):
                 return
         if reason and reason != SKIPPED and _told.isdisjoint([kind, reason]):
             _told.update([kind, reason])
-            say_line(f"task {unit.node.name()!r} runs in this script, since {reason}")
+            say_line(f"task {unit.node.name()!r} runs in this script, since {_brief(reason)}")
 
     def remember_all(self) -> None:
         """Let the next run begin in the script, although no task has run there."""
@@ -100,8 +105,16 @@ class Suspects:
                 self.bind_one(unit, why)
         for kind, why in reasons.items():
             self._strikes[kind] += balance[kind] > 0
-            if self._strikes[kind] >= _RETURNS_MAX:
+            if balance[kind] > 0 and kind in self._cleared and is_change(why):
+                self.bind(kind, why)
+                memory.remember(kind, why + memory.BOUND)
+            elif self._strikes[kind] >= _RETURNS_MAX:
                 self.bind(kind, why)
             elif is_change(why):
                 self._suspects[kind] = why
                 self._runs[kind] = 0
+
+
+def _brief(reason: str) -> str:
+    """Return a reason without the way from the user's variable into a library."""
+    return re.sub(r"(because of its [^']*'[^']*').*", r"\1", reason, flags=re.DOTALL)

@@ -12,8 +12,8 @@ from swarm.client.jobs.job import FINAL_STATES, ClientJob, Update
 from swarm.client.state.job_rules import JobRules
 from swarm.client.state.verdicts import Verdict, judge
 from swarm.core.errors import SwarmError
-from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
+from swarm.wire.facts import Completion, Failure, completion_untrusted, needs_script
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED, ERROR_FUNCTION
 
 if TYPE_CHECKING:
     import networkx
@@ -73,6 +73,9 @@ class GraphWatch:
             return False
         for row in [row for row in update.completions if type(row) is list and row[5:6] == [None]]:
             completion = completion_untrusted(row)
+            if (failure := completion.failure) and not self.job.is_detached and _is_unloadable(failure):
+                completion.failure = needs_script(failure.message)
+                self._is_cut = True  # the leader cancels the other tasks
             if completion.failure is not None and completion.failure.is_for_script():
                 self._needs_script = True
                 self._returned_count += completion.task not in self.failures
@@ -88,7 +91,8 @@ class GraphWatch:
             self._held.append(update)
             self._stop_if_futile()
             return True
-        if (update.state != "cancelled" or self._is_cut) and (self._needs_script or self.verdict().invalid):
+        is_cancelled = update.state == "cancelled" and not (self._is_cut and self._is_stopping)
+        if not is_cancelled and (self._needs_script or self.verdict().invalid):
             self.take_over(frozenset())
             return True
         self._is_released = True
@@ -120,9 +124,8 @@ class GraphWatch:
         if self._is_stopping or not self._needs_script:
             return
         has_failed = self.job.meta["on_error"] == "fail" and any(map(is_own_failure, self.failures.values()))
-        self._is_cut = not has_failed and self._returned_count >= _RETURNED_MAX
-        if has_failed or self._is_cut:
-            self._is_stopping = True
+        if has_failed or self._returned_count >= _RETURNED_MAX:
+            self._is_stopping, self._is_cut = True, not has_failed
             with contextlib.suppress(SwarmError):
                 self.job.mesh.engine.session.call("cancel", {"job": self.job.job}, lambda _answer: None)
             self.job.mesh.wake()
@@ -141,6 +144,12 @@ class GraphWatch:
     def _keys(self) -> dict[int, Hashable]:
         graph = self.job.builder.graph
         return {graph.tasks_of(key)[0]: key for key in graph.nodes}
+
+
+def _is_unloadable(failure: Failure) -> bool:
+    """Return whether a node has all the packages for a call, and yet cannot load its pickle."""
+    is_of_package = failure.is_unmet_need() or failure.type_name in ("ImportError", "ModuleNotFoundError")
+    return failure.kind == ERROR_FUNCTION and not is_of_package
 
 
 def is_own_failure(completion: Completion) -> bool:

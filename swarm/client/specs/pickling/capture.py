@@ -12,7 +12,6 @@ import random
 import sys
 import time
 import warnings
-from collections.abc import Mapping
 from types import ModuleType
 from typing import Any, Final, NamedTuple, final
 
@@ -24,7 +23,7 @@ from swarm.state import generators
 from swarm.state.cells import current_shell
 from swarm.state.loggers import LoggerState, logger_states
 from swarm.state.object_graph import OF_THE_PROCESS, package_of
-from swarm.state.script_state import GraphRules, ScriptState
+from swarm.state.script_state import GraphRules, LibraryChange, ScriptState
 from swarm.state.settings import LIBRARIES, WITHOUT_OTHER_STATE, Values, read_filters
 from swarm.state.statements import Program
 
@@ -33,6 +32,7 @@ _ASSIGNED: Final = ""
 _ALL: Final = frozenset([*LIBRARIES, "random", "warnings", generators.TORCH, _ASSIGNED])
 _FRESH_S: Final = 0.005
 """For so long, only the libraries that the program itself imports are read again: tiny tasks would pay."""
+_PYPLOT: Final = "matplotlib.pyplot"
 _SPARED: Final = WITHOUT_OTHER_STATE | {""}
 _SENT_ATTRIBUTES: Final = ("level", "baseFilename")
 """Of a handler. Its others may hold a password."""
@@ -63,10 +63,13 @@ class Captured:
 
     def with_rules(self, rules: GraphRules) -> Captured:
         """Return the same with those of a job behind it."""
-        if called := _source().called:
+        if _source().called:
             from swarm.client.specs.pickling.libraries import library_changes  # it is slow to import
 
-            rules = rules._replace(libraries=library_changes(called))
+            rules = rules._replace(libraries=library_changes())
+        if (pyplot := sys.modules.get(_PYPLOT)) is not None and pyplot.get_fignums():
+            figure = LibraryChange(_PYPLOT, "the current figure of Matplotlib", b"")
+            rules = rules._replace(libraries=(*rules.libraries, figure))
         counted = (repr(rules[2:]).encode(),) if any(rules[2:]) else ()
         data = self.data + pickle.dumps(tuple(rules), PROTOCOL)
         return Captured(data, self.counted + counted, self.is_of_user, self.has_seeds)
@@ -217,19 +220,10 @@ def _read_source(_module_count: int, _cell: int) -> _Source:
     packages = (
         _ALL & (program.imports | ({_ASSIGNED} if targets else set())) if "swarm" in program.imports else _ALL
     )
-    called = sorted({_package_called(program, *one) for one in program.certain + program.possible} - _SPARED)
+    called = sorted({program.package_called(*one) for one in program.certain + program.possible} - _SPARED)
     return _Source(
         packages, has_seed, random.seed in possible, random.seed in certain, sorted(targets), called
     )
-
-
-def _package_called(program: Program, call: ast.Call, scope: Mapping[str, Any]) -> str:
-    """Return the package from which the program has imported what it calls, "" for none."""
-    if program.resolve(call.func, scope) is None:
-        return ""
-    start = scope[ast.unparse(call.func).partition(".")[0]]
-    origin = start.__name__ if isinstance(start, ModuleType) else program.sources[id(start)]
-    return package_of(origin.partition(" import ")[0])
 
 
 def _is_seeded() -> bool:

@@ -148,6 +148,7 @@ class TaskState:
             CallRules(*pickle.loads(packed_rules(payload))) if payload.startswith(RULES_MARK) else NO_RULES
         )
         if self.is_checked:
+            self._check_libraries()
             reached = self._checks_of_job().begin(loaded, rules, args, kwargs)
         else:
             if loaded.sources is None:
@@ -162,10 +163,7 @@ class TaskState:
         loaded, self._loaded = self._loaded, None
         if loaded is None or not (self.is_checked or self.draws.started):
             return
-        if self._libraries.lacking and self.is_checked and self._state.is_attended:
-            raise AttemptFailed(
-                needs_script(f"the script has set {self._libraries.lacking}, which cannot be sent")
-            )
+        self._check_libraries()
         report = self.draws.finish()
         if self.is_checked and self._checks is not None and (models := self._checks.finish(loaded)):
             report = (report or Report([], {}, [], []))._replace(loaded=models)
@@ -176,6 +174,10 @@ class TaskState:
             loaded.told.add(news)
             attempt.report = pickle.dumps(report)
             self._teller.tell_script(attempt.report)
+
+    def _check_libraries(self) -> None:
+        if self._libraries.lacking and self.is_checked and self._state.is_attended:
+            raise AttemptFailed(needs_script(f"{self._libraries.lacking} cannot travel"))
 
     def _checks_of_job(self) -> TaskChecks:
         if self._checks is None or self._checked_job is not self._functions.job:
