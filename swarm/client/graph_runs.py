@@ -22,11 +22,11 @@ from swarm.core.errors import GraphError, SwarmError, TaskCancelled
 from swarm.state.generators import digest_of_generator
 
 if TYPE_CHECKING:
+    from swarm.client.in_script.graph_watch import GraphWatch
     from swarm.client.in_script.mesh_rounds import MeshRounds
     from swarm.client.in_script.script_run import ScriptRun
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.state.graph_watch import GraphWatch
 
 _open: Final[weakref.WeakSet[GraphRun]] = weakref.WeakSet()
 _uses: Final[dict[bytes, list[int]]] = {}

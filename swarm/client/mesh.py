@@ -39,6 +39,7 @@ from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.graph_requests import Calls, GraphRequest, read_request
+from swarm.client.in_script.graph_watch import GraphWatch
 from swarm.client.in_script.mesh_rounds import MeshRounds
 from swarm.client.inference.following import Following
 from swarm.client.inference.settings import Settings
@@ -73,7 +74,6 @@ from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
-from swarm.client.state.graph_watch import GraphWatch
 from swarm.client.state.job_rules import JobRules
 from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some
@@ -421,7 +421,7 @@ class Mesh:
                 graph, name, keep, targets, on_error, options, in_process or how.is_judged(), rerun
             )
             if in_process and not dry_run:
-                from swarm.client.in_script.process_mesh import run_in_process  # few programs ask for it
+                from swarm.client.process_mesh import run_in_process  # few programs ask for it
 
                 return self._jobs.take_graph(run_in_process(self, request), False, [])
             request.run.nodes = MeshRounds(
@@ -463,7 +463,7 @@ class Mesh:
 
     def _begin_in_script(self, request: GraphRequest, how: _Submission) -> GraphJob:
         """Run a graph of which some tasks are known to need this process."""
-        from swarm.client.in_script.script_jobs import fill_job  # most graphs never need it
+        from swarm.client.script_jobs import fill_job  # most graphs never need it
 
         job = new_job(self, request.name, is_session=False, on_error=request.on_error, priority=how.priority)
         job.builder.graph.aliases = request.aliases
@@ -1191,7 +1191,7 @@ def connect(
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
     if in_process or os.environ.get(IN_PROCESS_VARIABLE) == "1":
-        from swarm.client.in_script.process_mesh import ProcessMesh  # few programs ask for it
+        from swarm.client.process_mesh import ProcessMesh  # few programs ask for it
 
         return cast("Mesh", ProcessMesh())
     return unopened_mesh(address, mesh, home, name, environment, output, workspace).open()

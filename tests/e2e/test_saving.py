@@ -86,7 +86,7 @@ with swarm.connect() as mesh:
 )
 def test_files_that_unordered_tasks_move_to_one_name_are_not_lost(laptop, line):
     write({"a/img": "first", "b/img": "second", "all/note": "", "job.py": FILING})
-    laptop.run(*line.split(), code=1)
+    laptop.run(*line.split(), code=0 if line.endswith("graph") else 1)  # whose tasks then run in turn
     kept = [content for name, content in state(Path()).items() if not name.startswith("swarm-")]
     assert b"first" in kept
     assert b"second" in kept

@@ -3,7 +3,7 @@
     python -m tests.property.stateful_graphs FIRST COUNT [SECONDS]
 
 The oracle runs the program afresh for each order that the edges allow, and calls the functions itself.
-An answer is the results of all tasks, and all variables at the end.
+An answer is the results of all tasks, and all variables and a log file at the end.
 """
 
 import contextlib
@@ -27,6 +27,8 @@ from tests.property.generated_programs import VARIABLES
 
 HEAD = f"{generated_programs.HEAD}import decimal, itertools, os, random, threading\n"
 HELPER = "count = 1\nrows = [2]\nclass Box:\n    n = 3\nbox = Box()\n"
+WHOLE_VARIABLES = [one for one in VARIABLES if "__getstate__" not in one[0]]
+"""A class that leaves attributes out of its pickle has said what its copies are."""
 MORE_VARIABLES = [
     ("@ = np.zeros((300, 300))", "@[217, 131]"),
     ("@ = np.ones(600_000)", "@[412_345]"),
@@ -72,7 +74,7 @@ class Generator(generated_programs.Generator):
         super().__init__(seed)
         pick = self.random.choice
         self.state = [
-            self.state_of(f"v{number}", pick(VARIABLES + MORE_VARIABLES * 2)) for number in range(3)
+            self.state_of(f"v{number}", pick(WHOLE_VARIABLES + MORE_VARIABLES * 2)) for number in range(3)
         ]
         self.state.append([self.filled(text, "v3") for text in pick(OTHER_STATE)])
         self.change_share = pick([0, 0.15, 0.3, 0.7])
@@ -118,6 +120,7 @@ class Generator(generated_programs.Generator):
             drawers += users
             terms.append(pick(DRAWS))
         lines += ["if x % 4 == 0: raise ValueError(x)"] * (dice() < 0.05)
+        lines += ["with open('calls.log', 'a') as log: print(x, file=log)"] * (dice() < 0.3)
         lines.append(f"return [{' + 3 * '.join(terms)}]")
         template = pick(CALLABLES if dice() < self.change_share else CALLABLES[:4])
         return self.filled(template, name).replace("BODY", "\n    ".join(lines))
@@ -134,7 +137,7 @@ class Generator(generated_programs.Generator):
         lines.append("random.seed(1); np.random.seed(2); rng = np.random.default_rng(3)")
         lines += [self.function(name, drawers) for name in sorted({node.function for node in self.nodes})]
         terms = [term for _, term, _ in self.state]
-        lines.append(f"def at_the_end(): return given, {', '.join(terms + DRAWS)}")
+        lines.append(f"def at_the_end(): return sorted(open('calls.log')), given, {', '.join(terms + DRAWS)}")
         return "\n".join([*lines, ""])
 
 
@@ -178,6 +181,7 @@ def as_script(code, helper):
     own, sys.modules["__main__"] = sys.modules["__main__"], script
     variables = os.environ.copy()
     sys.modules.pop(helper, None)
+    Path("calls.log").write_text("")
     try:
         with decimal.localcontext(), numpy.printoptions():
             exec(code, vars(script))
@@ -219,9 +223,14 @@ def answer_on(mesh, nodes, script, **options):
     for node in nodes:
         numbers, inputs = [] if node.items else [node.number], list(map(swarm.result_of, node.sources))
         task = swarm.task(script[node.function], *numbers, given=script.get(node.given), inputs=inputs)
-        graph.add_node(node.name, task=task, **({"for_each": node.items} if node.items else {}))
+        graph.add_node(node.name, task=task)
+        if node.items and node.number % 2:
+            graph.add_node(node.name, for_each=node.items)
+        elif node.items:
+            graph.add_node(f"items of {node.name}", task=swarm.task(list, node.items))
+            graph.add_edge(f"items of {node.name}", node.name, each=True, argument="x")
         graph.add_edges_from([(source, node.name) for source in node.sources])
-    run = mesh.run_graph(graph, keep=list(graph), on_error="continue", **options)
+    run = mesh.run_graph(graph, keep=[node.name for node in nodes], on_error="continue", **options)
     results = run.results(timeout=120, return_exceptions=True)
     answer = {
         name: FAILED if isinstance(one, Exception) and isinstance(one.__cause__, ValueError) else str(one)
@@ -239,7 +248,7 @@ def check(mesh, seed):
     name.write_text(source)
     code = compile(source, name, "exec")
     # The second run on the mesh knows which functions need the script.
-    for options in [{}, {}, {"in_process": True}]:
+    for options in [{}, {"reuse": seed % 2 == 0}, {"in_process": True}]:
         with as_script(code, helper) as script:
             try:
                 found = answer_on(mesh, generator.nodes, script, **options)

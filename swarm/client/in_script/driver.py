@@ -24,8 +24,8 @@ from swarm.core.errors import SerializationError, TaskError
 from swarm.state.generators import digest_of_generator
 
 if TYPE_CHECKING:
+    from swarm.client.in_script.graph_watch import GraphWatch
     from swarm.client.jobs.graph_plans import GraphPlan
-    from swarm.client.state.graph_watch import GraphWatch
 
 _QUICK_ROUND_S: Final = 1.5
 _FREE_ROUNDS: Final = 2

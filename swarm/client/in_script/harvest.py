@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.script_restart import Patient
 from swarm.client.errors import Refused
+from swarm.client.in_script.graph_watch import GraphWatch, is_own_failure
 from swarm.client.in_script.items import split_here
 from swarm.client.in_script.units import Role, Unit, Units
 from swarm.client.in_script.values import Value
 from swarm.client.jobs.task_errors import SharedUpdates, error_of
 from swarm.client.management.results import list_results
 from swarm.client.management.task_records import finished_tasks
-from swarm.client.state.graph_watch import GraphWatch, is_own_failure
 from swarm.core.errors import TaskError
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.wire.facts import Failure, Output

@@ -8,7 +8,7 @@ from typing import Any
 
 from swarm.client.in_script.units import Unit, Units
 from swarm.client.in_script.values import Value, value_of
-from swarm.client.jobs.building.item_attributes import patterns_of, values_of
+from swarm.client.specs.item_attributes import patterns_of, values_of
 from swarm.client.specs.tasks import Call, Program
 from swarm.client.steps.fan_out import takes_item
 from swarm.core.errors import GraphError

@@ -14,9 +14,9 @@ from swarm.core.errors import ConnectionLost, SwarmError, TaskCancelled
 from swarm.exec.runtime.progress_reporting import step_aside
 
 if TYPE_CHECKING:
+    from swarm.client.in_script.graph_watch import GraphWatch
     from swarm.client.jobs.graph_plans import GraphPlan
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.state.graph_watch import GraphWatch
     from swarm.client.state.job_rules import JobRules
 
 

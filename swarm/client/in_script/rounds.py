@@ -48,7 +48,7 @@ def plan_of_round(
         work = inputs.for_node(unit)
         if isinstance(work, Call) and isinstance(unit.work, Call) and unit.role is Role.TASK:
             if unit.node.key not in of_nodes:
-                of_nodes[unit.node.key] = rules.of_call(unit.node, unit.work, units.standing)
+                of_nodes[unit.node.key] = rules.of_call(unit.node, unit.work, units.nodes_in)
             work = replace(work, rules=of_nodes[unit.node.key])
         graph.add_node(unit, task=work, name=unit.name)
         for need, is_tolerated in _needs_in(unit, readers.keys()).items():

@@ -20,9 +20,9 @@ from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_PICKLE
 
 if TYPE_CHECKING:
+    from swarm.client.in_script.graph_watch import GraphWatch
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.state.graph_watch import GraphWatch
     from swarm.client.state.sharing import Sharing
 
 

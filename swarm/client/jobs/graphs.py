@@ -383,7 +383,9 @@ class _Nodes:
         builder, fan_outs, standing = self._job.builder, self._fan_outs, self._works.standing
         work = self._works.of(task)
         if isinstance(work, Call) and work.rules is None:  # it is this node's own copy
-            work.rules = self._rules.of_call(task, work, standing) if is_special else NO_RULES
+            work.rules = NO_RULES
+            if is_special:
+                work.rules = self._rules.of_call(task, work, lambda call: nodes_used(call, standing))
         built, waits, item = _linked(self._job, task, work, standing, fan_outs)
         builder.next.may_slice = self._may_slice and not (task.is_replay() or is_kept)
         try:

@@ -71,7 +71,7 @@ class FileGate(Protocol):
 
 
 class StateGate(Protocol):
-    """See `swarm.client.state.graph_watch.GraphWatch`."""
+    """See `swarm.client.in_script.graph_watch.GraphWatch`."""
 
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait for the script."""

@@ -10,9 +10,8 @@ import itertools
 import threading
 import weakref
 from collections import deque
-from typing import Any, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
-from swarm.client.jobs.futures import Future
 from swarm.client.specs.pickling.capture import seeded_generators
 from swarm.client.state.guard import StateGuard
 from swarm.client.state.sharing import own_modules
@@ -21,6 +20,9 @@ from swarm.state import generators
 from swarm.state.contents import contents_of
 from swarm.state.script_state import CallRules
 from swarm.state.variables import VariableWatch, held_by
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.futures import Future
 
 _numbers: Final = itertools.count()
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.client.jobs.building.nested_tasks import nodes_used
 from swarm.client.specs.pickling.capture import seeded_generators
-from swarm.client.specs.tasks import Call, Program
+from swarm.client.specs.tasks import Call
 from swarm.client.state.sharing import Sharing
 from swarm.state.declarations import declared
 from swarm.state.generators import digest_of_generator
@@ -52,8 +51,10 @@ class JobRules:
             tasks = sharing.submitted_plan.tasks
             self.special.update([task.key for task in tasks if self.of_draws(task) != NO_RULES])
 
-    def of_call(self, task: GraphTask, call: Call, standing: Mapping[Call | Program, Hashable]) -> CallRules:
-        """Return those of a node, given its work with all arguments."""
+    def of_call(
+        self, task: GraphTask, call: Call, nodes_in: Callable[[Call], Iterable[Hashable]]
+    ) -> CallRules:
+        """Return those of a node, given its work with all arguments, and what finds the nodes among those."""
         rules = self.of_draws(task) if self.generators else NO_RULES
         if not self.of_graph.is_checked:
             return rules
@@ -63,7 +64,7 @@ class JobRules:
         given: list[tuple[int | str, object]] = [*enumerate(call.args), *call.kwargs.items()]
         for place, value in given if sources else ():
             alone = replace(call, args=(value,), kwargs={})
-            if place not in places and not sources.isdisjoint(nodes_used(alone, standing)):
+            if place not in places and not sources.isdisjoint(nodes_in(alone)):
                 places.append(place)
         return rules._replace(arguments=tuple(places), own=sharing.private.get(task.key, ()))
 

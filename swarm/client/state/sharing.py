@@ -9,7 +9,7 @@ from dataclasses import replace
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.client.jobs.building.item_attributes import listed
+from swarm.client.specs.item_attributes import listed
 from swarm.client.specs.pickling.capture import seeded_generators
 from swarm.client.specs.tasks import Call, Preset, Program
 from swarm.client.state.orders import are_in_line, shared_with_descendants

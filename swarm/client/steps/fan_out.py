@@ -13,8 +13,8 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final
 
-from swarm.client.jobs.building.item_attributes import check_count, patterns_of, values_of
 from swarm.client.jobs.building.nested_tasks import nodes_used
+from swarm.client.specs.item_attributes import check_count, patterns_of, values_of
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import GraphError

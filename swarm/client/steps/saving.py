@@ -130,7 +130,7 @@ class FileSaver:
             self._mesh.call("fetched", {"job": self._job, "files": True}, ASK_TIMEOUT_S)
         return None
 
-    def _repeated_header(self, steps: list[Result], records: list[StepRecord]) -> SharedUpdates | None:
+    def _repeated_header(self, steps: list[Result], records: list[StepRecord]) -> SwarmError | None:
         """Return an error for the tasks that have each found one table empty, and have begun it."""
         appended = Counter([name for run in records for name, one in run.changes.items() if one[0] == TAIL])
         if max(appended.values(), default=0) < 2 or self._saved_tasks:

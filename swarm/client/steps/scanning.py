@@ -7,7 +7,7 @@ import glob
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from swarm.client.jobs.building.item_attributes import patterns_of, values_of
+from swarm.client.specs.item_attributes import patterns_of, values_of
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import GraphError
 

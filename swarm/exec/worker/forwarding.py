@@ -1,9 +1,9 @@
 """Outputs that go to other nodes as soon as they are made, and those that come from them.
 
 The leader may give out a task whose input another node has, or has yet to make, and orders that node to
-*forward* it (`swarm.scheduler.placement.forwarding`). Small values travel in messages, and stored ones on a
-stream of their own. Nothing depends on their arrival: a run that waits for `PATIENCE_S` is given back, and
-its next attempt fetches its inputs.
+*forward* it (`swarm.scheduler.placement.planning.forwarding`). Small values travel in messages, and stored
+ones on a stream of their own. Nothing depends on their arrival: a run that waits for `PATIENCE_S` is given
+back, and its next attempt fetches its inputs.
 """
 
 from __future__ import annotations

@@ -35,7 +35,6 @@ from swarm.scheduler.placement.decisions import (
     WHY_SECOND_RUN,
 )
 from swarm.scheduler.placement.early_loads import HELD_PER_PASS, awaited_by_load
-from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.group_orders import describe_groups, needs_slices
 from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
@@ -55,6 +54,7 @@ from swarm.scheduler.placement.node_choice import (
 from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.pieces import Member
 from swarm.scheduler.placement.planning.experience import Experience
+from swarm.scheduler.placement.planning.forwarding import Forwarding
 from swarm.scheduler.placement.planning.plan import Plan
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.planning.queues import Queues, report_pause_s, runs_low

@@ -8,10 +8,10 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
-from swarm.client.jobs.building.item_attributes import listed, patterns_of, values_of
 from swarm.client.jobs.futures import Future
 from swarm.client.specs.environments import with_variables
 from swarm.client.specs.groups import Group, Members
+from swarm.client.specs.item_attributes import listed, patterns_of, values_of
 from swarm.client.specs.options import changed, make_options
 from swarm.client.specs.tasks import Call, Program, numbered
 from swarm.core.errors import GraphError

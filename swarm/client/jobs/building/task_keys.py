@@ -46,7 +46,7 @@ from swarm.wire.job_part import KEYS_MAX, TaskOptions
 
 if TYPE_CHECKING:
     from swarm.serialization.caching.repeated_values import RepeatedValues
-    from swarm.serialization.caching.similar_digests import SimilarDigests
+    from swarm.serialization.similar_digests import SimilarDigests
     from swarm.workspace.manifest import Manifest
 
 BROUGHT: Final = bytes(DIGEST_SIZE)
@@ -153,7 +153,7 @@ class TaskKeys:
 
         That many of their arguments are results of tasks, and the last of those have these keywords.
         """
-        from swarm.serialization.caching.similar_digests import SimilarDigests  # only large graphs need it
+        from swarm.serialization.similar_digests import SimilarDigests  # only large graphs need it
 
         call = self._last_call
         if call is None:

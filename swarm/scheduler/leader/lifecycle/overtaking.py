@@ -11,7 +11,7 @@ from typing import Final, final
 from swarm.core.ids import JobId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE
-from swarm.scheduler.placement.forwarding import is_forwarded_to
+from swarm.scheduler.placement.planning.forwarding import is_forwarded_to
 from swarm.wire.facts import Completion
 from swarm.wire.messages import ERROR_TASK
 

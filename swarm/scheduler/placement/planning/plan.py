@@ -16,8 +16,8 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE
-from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, is_usable
+from swarm.scheduler.placement.planning.forwarding import Forwarding
 from swarm.scheduler.placement.planning.list_scheduling import Schedule
 from swarm.scheduler.placement.planning.survey import Survey
 from swarm.scheduler.workers import Worker

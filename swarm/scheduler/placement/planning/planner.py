@@ -23,7 +23,6 @@ from swarm.scheduler.placement.decisions import (
     WHY_INPUTS_THERE,
     WHY_PLANNED,
 )
-from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.planning.fetching import Fetcher
 from swarm.scheduler.placement.planning.following import Follower
@@ -35,6 +34,7 @@ from swarm.scheduler.placement.planning.forecast import (
     is_usable,
     width_on,
 )
+from swarm.scheduler.placement.planning.forwarding import Forwarding
 from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.planning.plan import Plan, power_of
 from swarm.scheduler.placement.planning.search import Search, effort_of

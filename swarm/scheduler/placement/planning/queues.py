@@ -1,8 +1,8 @@
 """Giving out the short steps of a plan ahead of time, so that the nodes follow it without the leader.
 
 A step is queued on its node once all that it needs is done or queued. Values from other nodes are forwarded
-(`swarm.scheduler.placement.forwarding`). The queues are filled together, in the plan's order, when one of
-them runs low. So orders and reports come several times a second, however many tasks there are.
+(`swarm.scheduler.placement.planning.forwarding`). The queues are filled together, in the plan's order, when
+one of them runs low. So orders and reports come several times a second, however many tasks there are.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, Task
-from swarm.scheduler.placement.forwarding import Forwarding
 from swarm.scheduler.placement.planning.forecast import can_be_planned
+from swarm.scheduler.placement.planning.forwarding import Forwarding
 from swarm.scheduler.placement.planning.plan import Lane, Plan
 from swarm.scheduler.workers import Worker
 from swarm.wire.orders import environment_number

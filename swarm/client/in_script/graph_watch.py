@@ -74,7 +74,7 @@ class GraphWatch:
         for row in [row for row in update.completions if type(row) is list and row[5:6] == [None]]:
             completion = completion_untrusted(row)
             if (failure := completion.failure) and not self.job.is_detached and _is_unloadable(failure):
-                completion.failure = needs_script(failure.message)
+                completion = completion_untrusted([*row[:6], needs_script(failure.message).to_wire()])
                 self._is_cut = True  # the leader cancels the other tasks
             if completion.failure is not None and completion.failure.is_for_script():
                 self._needs_script = True

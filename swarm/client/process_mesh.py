@@ -9,13 +9,13 @@ from typing import Any, Final, NoReturn, Self, final
 from swarm.client import program_end
 from swarm.client.graph_job import GraphJob
 from swarm.client.graph_requests import GraphRequest, read_request
-from swarm.client.in_script.script_jobs import fill_job
 from swarm.client.jobs import futures
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.settable_future import SettableFuture
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.project.options import project_options
+from swarm.client.script_jobs import fill_job
 from swarm.client.specs.tasks import Call, Program, call_of, take_options
 from swarm.core.errors import ConfigError
 
