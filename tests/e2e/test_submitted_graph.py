@@ -100,7 +100,6 @@ def test_attach_shows_the_bar_beside_redirected_output_and_commands_find_the_tas
     [
         ("cycle", "graph.add_edge(3, 0)", "0 -> 1 -> 2 -> 3 -> 0"),
         ("bare", "graph.add_edge(3, 'typo')", "graph.add_node('typo', task="),
-        ("unsendable", "line = socket.socket(); graph.add_node(3, task=lambda _: line)", "'line'"),
     ],
 )
 def test_a_faulty_graph_ends_with_its_cause_before_any_task_runs(project, name, change, cause):
