@@ -1,6 +1,6 @@
 """The CPU time of 1,000 tasks of 10 ms that read a global of 100 MB, here and in another release.
 
-python -m tests.bench.large_global PYTHON [array|frame|list]
+python -m tests.bench.large_global PYTHON [array|frame|list] [PAIRS]
 """
 
 import resource
@@ -22,28 +22,26 @@ def work(number):
     end = time.process_time() + 0.01
     while time.process_time() < end:
         pass
-    return len(DATA), time.process_time(), __import__("os").getpid()
+    return len(DATA)
 graph = networkx.DiGraph()
 graph.add_nodes_from([(number, {"task": swarm.task(work, number)}) for number in range(1000)])
 with swarm.local(nodes=1, cores=2) as mesh:
-    results = mesh.run_graph(graph).results().values()
-print(sum({pid: cpu_s for _, cpu_s, pid in sorted(results)}.values()))
+    assert len(mesh.run_graph(graph).results()) == 1000
 """
-PAIRS = 3
 
 
 def cpu_seconds(python, script):
-    """Return those of the script, its node and its executors, which nobody waits for."""
+    """Return those of the script, its node and its executors."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    of_executors = float(subprocess.check_output([python, script], cwd=script.parent))
+    subprocess.run([python, script], cwd=script.parent, check=True)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return of_executors + sum(after[:2]) - sum(before[:2])
+    return sum(after[:2]) - sum(before[:2])
 
 
-def main(other, kind="array"):
+def main(other, kind="array", count="3"):
     with tempfile.TemporaryDirectory() as folder:
         (script := Path(folder, "main.py")).write_text(SCRIPT % GLOBALS[kind])
-        pairs = [(cpu_seconds(sys.executable, script), cpu_seconds(other, script)) for _ in range(PAIRS)]
+        pairs = [(cpu_seconds(sys.executable, script), cpu_seconds(other, script)) for _ in range(int(count))]
     print(
         f"{kind}: {statistics.median(new / old for new, old in pairs):.2f} of the other's CPU time; {pairs}"
     )

@@ -273,10 +273,10 @@ def test_imports_that_only_register(laptop):
         from image import image
         avif.register()
         print(mesh.submit(lambda: image("heif")).result())
-        print("if avif registers" in str(mesh.submit(lambda: image("avif")).exception()))
+        print(mesh.submit(lambda: image("avif")).result())
         print(mesh.submit(lambda: __import__("avif").register() or image("avif")).result())
     """)
-    assert output == ["1", "True", "2"]
+    assert output == ["1", "2", "2"]
 
 
 def test_maps_quorums_streams_limits_and_commands(laptop):
