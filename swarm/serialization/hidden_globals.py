@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dis
+import functools
 import inspect
 import re
 import sys
@@ -52,23 +53,26 @@ def late_modules(function: FunctionType) -> dict[str, ModuleType]:
 
 def has_overlooked(code: CodeType) -> bool:
     """Return whether :func:`overlooked_variables` may find more for some code than its names tell."""
-    has_late_import = any(map(is_foreign, needs_of_code(code, "package")))
-    return asks_for_subclasses(code) or has_late_import or any(_words_in_queries(code))
+    if _words_in_queries(code):
+        return True
+    return asks_for_subclasses(code) or any(map(is_foreign, needs_of_code(code, "package")))
 
 
-def _words_in_queries(code: CodeType) -> Iterator[str]:
-    """Yield those by which a library may look up a variable, as DuckDB does and pandas for ``@limit``."""
-    is_query = not _QUERIES.isdisjoint(code.co_names)
+@functools.lru_cache(1024)
+def _words_in_queries(code: CodeType) -> tuple[str, ...]:
+    """Return those by which a library may look up a variable, as DuckDB does and pandas for ``@limit``."""
+    words: list[str] = []
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
-            yield from _words_in_queries(constant)
-        elif is_query and isinstance(constant, str):
-            has_sql = "duckdb" in sys.modules or "polars" in sys.modules
-            yield from re.findall(r"@?\w+" if has_sql else r"(?<![\w.:])@\w+", constant)
+            words += _words_in_queries(constant)
+        elif isinstance(constant, str) and not _QUERIES.isdisjoint(code.co_names):
+            words += re.findall(r"(?<![\w.:])@?\w+", constant)
+    return tuple(words)
 
 
 def _is_table(value: object) -> bool:
-    return type(value).__module__.partition(".")[0] in ("pandas", "polars", "pyarrow")
+    has_sql = "duckdb" in sys.modules or "polars" in sys.modules
+    return has_sql and type(value).__module__.partition(".")[0] in ("pandas", "polars", "pyarrow")
 
 
 def global_names(code: CodeType) -> tuple[str, ...]:

@@ -220,7 +220,8 @@ def _read_source(_module_count: int, _cell: int) -> _Source:
     packages = (
         _ALL & (program.imports | ({_ASSIGNED} if targets else set())) if "swarm" in program.imports else _ALL
     )
-    called = sorted({program.package_called(*one) for one in program.certain + program.possible} - _SPARED)
+    homes = {program.package_called(*one) for one in program.certain + program.possible} - _SPARED
+    called = [home for home in sorted(homes) if not LOCAL_MODULES.is_local(home)]
     return _Source(
         packages, has_seed, random.seed in possible, random.seed in certain, sorted(targets), called
     )
